@@ -56,7 +56,7 @@ import Testing
 }
 
 /// Answers with events of generated logs.
-private final class MadeUpLogs: RequestChannel {
+private final class MadeUpLogs: ClusterAccess {
     private let logs: [[Entry]]
     private let asked = Mutex(0)
 
@@ -81,7 +81,11 @@ private final class MadeUpLogs: RequestChannel {
     /// How many pages of events were requested.
     var questions: Int { asked.withLock { $0 } }
 
-    func call(_ request: Request, timeout: Duration) async -> Response {
+    func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
+        EntityCollection(channel: self, timeout: .seconds(1))
+    }
+
+    func perform(_ request: Request, timeout: Duration) async -> Response {
         guard case .shard(let question) = request, case .events(let selection) = question.topic else {
             let kind = KindRecord(name: Counter.kind, shards: logs.count, replication: 1, firstGroup: GroupID(1))
             let map = ClusterMap(

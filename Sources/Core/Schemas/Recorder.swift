@@ -144,3 +144,114 @@ private struct KeyedRecorder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func superDecoder() throws -> any Decoder { throw recorder.failure() }
     func superDecoder(forKey key: Key) throws -> any Decoder { throw recorder.failure() }
 }
+
+/// The cases of an enum without associated values, in source order. Synthesized `CodingKeys` are such enums, and only
+/// they have the names that an enum's cases have in JSON.
+///
+/// Swift lists cases only for `CaseIterable` types. Their number is in the type's metadata, whose layout is part of
+/// Swift's ABI (https://github.com/swiftlang/swift/blob/main/docs/ABI/TypeMetadata.rst), and a value is its case's
+/// number. For any other layout there are no cases here.
+enum EnumCases {
+    private static let enumKind = 0x201
+    /// Of an enum's type descriptor: five relative pointers and words come first, then the number of cases with values,
+    /// then that of those without.
+    private static let (payloadCasesOffset, emptyCasesOffset) = (20, 24)
+
+    static func all<Value>(of type: Value.Type) -> [Value] {
+        // One byte, or none for a single case.
+        guard MemoryLayout<Value>.size <= 1, MemoryLayout<Int>.size == 8 else { return [] }
+        // A type without generic parameters is a pointer to its metadata.
+        let metadata = unsafeBitCast(type as Any.Type, to: UnsafeRawPointer.self)
+        guard metadata.load(as: Int.self) == enumKind else { return [] }
+        let descriptor = metadata.load(fromByteOffset: 8, as: UnsafeRawPointer.self)
+        let payloadCases = descriptor.load(fromByteOffset: payloadCasesOffset, as: UInt32.self) & 0xFF_FFFF
+        let count = Int(descriptor.load(fromByteOffset: emptyCasesOffset, as: UInt32.self))
+        guard payloadCases == 0, (1...256).contains(count), count == 1 || MemoryLayout<Value>.size == 1 else {
+            return []
+        }
+        return (0..<count).map { number in
+            withUnsafeTemporaryAllocation(byteCount: 1, alignment: 1) { buffer in
+                buffer[0] = UInt8(truncatingIfNeeded: number)
+                // A buffer of one byte has an address.
+                return UnsafeRawPointer(buffer.baseAddress!).load(as: Value.self)
+            }
+        }
+    }
+}
+
+/// A type whose schema is known without decoding one.
+protocol PlainSchema {
+    static func schema(in derivation: Derivation) -> JSONValue
+    static var neutral: Self { get }
+}
+
+extension Bool: PlainSchema {
+    static func schema(in derivation: Derivation) -> JSONValue { ["type": "boolean"] }
+    static var neutral: Bool { false }
+}
+
+extension String: PlainSchema {
+    static func schema(in derivation: Derivation) -> JSONValue { ["type": "string"] }
+    static var neutral: String { "" }
+}
+
+extension PlainSchema where Self: BinaryFloatingPoint {
+    static func schema(in derivation: Derivation) -> JSONValue { ["type": "number"] }
+    static var neutral: Self { 0 }
+}
+
+extension Double: PlainSchema {}
+extension Float: PlainSchema {}
+
+extension PlainSchema where Self: FixedWidthInteger {
+    static func schema(in derivation: Derivation) -> JSONValue {
+        var schema: JSONObject = ["type": "integer"]
+        if let least = Int64(exactly: Self.min) { schema["minimum"] = .integer(least) }
+        if let most = Int64(exactly: Self.max) { schema["maximum"] = .integer(most) }
+        return .object(schema)
+    }
+    // Used where zero is refused.
+    static var neutral: Self { 1 }
+}
+
+extension Int: PlainSchema {}
+extension Int8: PlainSchema {}
+extension Int16: PlainSchema {}
+extension Int32: PlainSchema {}
+extension Int64: PlainSchema {}
+extension UInt: PlainSchema {}
+extension UInt8: PlainSchema {}
+extension UInt16: PlainSchema {}
+extension UInt32: PlainSchema {}
+extension UInt64: PlainSchema {}
+
+extension Optional: PlainSchema where Wrapped: Decodable {
+    static func schema(in derivation: Derivation) -> JSONValue {
+        ["anyOf": [derivation.schema(of: Wrapped.self), ["type": "null"]]]
+    }
+    static var neutral: Wrapped? { nil }
+}
+
+extension Array: PlainSchema where Element: Decodable {
+    static func schema(in derivation: Derivation) -> JSONValue {
+        ["type": "array", "items": derivation.schema(of: Element.self)]
+    }
+    static var neutral: [Element] { [] }
+}
+
+extension Set: PlainSchema where Element: Decodable {
+    static func schema(in derivation: Derivation) -> JSONValue {
+        ["type": "array", "items": derivation.schema(of: Element.self)]
+    }
+    static var neutral: Set<Element> { [] }
+}
+
+extension Dictionary: PlainSchema where Key: Decodable, Value: Decodable {
+    /// Keys other than text are written in an array, each before its value, or as object members with
+    /// `CodingKeyRepresentable`.
+    static func schema(in derivation: Derivation) -> JSONValue {
+        guard Key.self == String.self || Key.self == Int.self else { return [:] }
+        return ["type": "object", "additionalProperties": derivation.schema(of: Value.self)]
+    }
+    static var neutral: [Key: Value] { [:] }
+}

@@ -17,7 +17,7 @@ internal import Tracing
 /// try await counters["alice"].send(Counter.Increment(by: 10))
 /// await cluster.close()
 /// ```
-public final class Cluster: ClusterAccess, RequestChannel {
+public final class Cluster: ClusterAccess {
     private let loop: any EventLoop
     private let core: NIOLoopBound<ClusterLoop>
     /// The tracer that was bootstrapped when the connection was made.
@@ -119,10 +119,6 @@ public final class Cluster: ClusterAccess, RequestChannel {
     }
 
     public func perform(_ request: Request, timeout: Duration) async -> Response {
-        await call(request, timeout: timeout)
-    }
-
-    package func call(_ request: Request, timeout: Duration) async -> Response {
         guard let tracer else { return await untraced(request, timeout: timeout) }
         return await RequestTrace.span(request, tracer) { await untraced(request, timeout: timeout) }
     }

@@ -94,3 +94,127 @@ extension ClusterAccess {
         }
     }
 }
+
+extension ClusterAccess {
+    /// Timers that were due before the cluster was restored from a backup, and wait for an operator; nil if there are
+    /// none. Without those of shards that have no owner.
+    package func heldTimers(_ status: ClusterStatus, timeout: Duration = .seconds(10)) async -> HeldTimers? {
+        guard status.timersHeldBefore != nil else { return nil }
+        var sum: HeldTimers?
+        for line in status.shards where line.owner != nil {
+            guard let shard = ShardID(line.shard) else { continue }
+            let question = ShardQuestion(
+                kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
+            guard case .document(let body) = await perform(.shard(question), timeout: timeout),
+                let code = try? JSON.decode(ShardCode.self, from: body),
+                let held = code.heldTimers
+            else { continue }
+            sum = sum + held
+        }
+        return sum
+    }
+
+    /// Releases the timers that were held since a restore.
+    /// - Returns: how many were due.
+    package func releaseTimers(timeout: Duration = .seconds(10)) async throws(Failure) -> Int {
+        let held = await heldTimers(try await status(timeout: timeout), timeout: timeout)
+        _ = try await change(.releaseTimers, timeout: timeout)
+        return held?.count ?? 0
+    }
+}
+
+extension ClusterAccess {
+    /// The consumers whose positions the cluster stores.
+    package func consumers(timeout: Duration = .seconds(10)) -> ConsumerTable {
+        ConsumerTable(self, timeout: timeout)
+    }
+}
+
+extension ClusterAccess {
+    /// Checks that an entity has reached a revision that a reader of its events has seen. After a restore it may not
+    /// have, and the reader would miss its next events.
+    /// - Throws: `.positionOfAnotherHistory`.
+    package func checkRevision(
+        _ revision: UInt64, of kind: String, _ entity: [UInt8], timeout: Duration
+    ) async throws(Failure) {
+        var newest: UInt64 = 0
+        // A local replica may be behind, so only the owner's answer is a reason to refuse.
+        for consistency in [ReadConsistency.local, .linearizable] {
+            let query = EntityQuery(kind: kind, entity: entity, name: "", payload: [], consistency: consistency)
+            guard case .answered(let answered) = await perform(.query(query), timeout: timeout),
+                answered.revision < revision
+            else { return }
+            newest = answered.revision
+        }
+        throw Failure(
+            .positionOfAnotherHistory,
+            "the entity is at revision \(newest), and events after revision \(revision) are asked for: the cluster was set back by a "
+                + "restore, or the revision is another entity's. What was read there may not have happened here; start from the beginning"
+        )
+    }
+}
+
+/// The state of an effect handler in the cluster, for operators.
+package struct HandlerStanding: Sendable {
+    /// The effect's name, and its handler's.
+    package var name: String
+    /// Owners of shards whose program has the handler.
+    package var nodes: [UInt32]
+    /// Effects that are not done yet, including parked ones.
+    package var waiting = 0
+    package var isPaused = false
+}
+
+extension ClusterAccess {
+    /// Every handler that a program has, that an effect waits for, or that is paused; by name.
+    package func handlers(timeout: Duration = .seconds(10)) async throws(Failure) -> [HandlerStanding] {
+        var nodes: [String: Set<UInt32>] = [:]
+        var waiting: [String: Int] = [:]
+        let map = try await clusterMap(timeout: timeout)
+        for kind in map.kinds {
+            let questions = try await questions(about: kind.name, timeout: timeout)
+            for (_, code) in await questions.codes() {
+                guard case .success(let code) = code else { continue }
+                for name in code.effects ?? [] { nodes[name, default: []].insert(code.owner.rawValue) }
+            }
+            for (_, work) in try await questions.work() where work.type == "effect" {
+                waiting[work.name ?? "", default: 0] += 1
+            }
+        }
+        let paused = Set(map.pausedEffects ?? [])
+        return paused.union(nodes.keys).union(waiting.keys).sorted().map { name in
+            HandlerStanding(
+                name: name, nodes: (nodes[name] ?? []).sorted(), waiting: waiting[name] ?? 0,
+                isPaused: paused.contains(name))
+        }
+    }
+
+    /// Retries everything that waits for an operator.
+    /// - Parameters:
+    ///   - kind: only work of this kind's entities.
+    ///   - handler: only effects of this handler.
+    /// - Returns: the number of items.
+    package func retryWork(
+        ofKind kind: String? = nil, handler: String? = nil, timeout: Duration = .seconds(10)
+    ) async throws(Failure) -> Int {
+        let kinds = if let kind { [kind] } else { try await clusterMap(timeout: timeout).kinds.map(\.name) }
+        var retried = 0
+        for kind in kinds { retried += try await questions(about: kind, timeout: timeout).retryWork(of: handler) }
+        return retried
+    }
+
+    /// Pauses the effects of a handler on every node, or resumes them. Those under way continue.
+    /// - Throws: `.notFound` for an unknown handler without effects.
+    package func pauseEffects(of handler: String, _ isPaused: Bool, timeout: Duration = .seconds(10))
+        async throws(Failure)
+    {
+        let known = try await handlers(timeout: timeout).map(\.name)
+        guard known.contains(handler) else {
+            throw Failure(
+                .notFound,
+                "there is no handler “\(handler)”; there are \(known.isEmpty ? "none" : known.joined(separator: ", "))")
+        }
+        _ = try await change(
+            isPaused ? .pauseEffects(handler: handler) : .resumeEffects(handler: handler), timeout: timeout)
+    }
+}

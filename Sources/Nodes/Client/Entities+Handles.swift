@@ -11,11 +11,11 @@ public import HoldfastProtocol
 /// let balance = try await counters["alice"].ask(Counter.Balance())
 /// ```
 public struct EntityCollection<E: Entity>: Sendable {
-    let channel: any RequestChannel
+    let channel: any ClusterAccess
     /// How long a command or query may take, retries included.
     public var timeout: Duration
 
-    package init(channel: any RequestChannel, timeout: Duration) {
+    package init(channel: any ClusterAccess, timeout: Duration) {
         self.channel = channel
         self.timeout = timeout
     }
@@ -53,7 +53,7 @@ public struct EntityCollection<E: Entity>: Sendable {
 @dynamicMemberLookup
 public struct EntityReference<E: Entity>: Sendable {
     let bytes: [UInt8]
-    let channel: any RequestChannel
+    let channel: any ClusterAccess
     let timeout: Duration
 
     /// Sends a command and waits for its answer.
@@ -83,7 +83,7 @@ public struct EntityReference<E: Entity>: Sendable {
         } catch {
             throw .notCommitted(error)
         }
-        let response = await channel.call(request, timeout: timeout)
+        let response = await channel.perform(request, timeout: timeout)
         do throws(CommandError<C.Refusal>) {
             return try C.receipt(from: CommandResponse(response, kind: E.kind))
         } catch {
@@ -122,7 +122,7 @@ public struct EntityReference<E: Entity>: Sendable {
     @discardableResult
     public func erase() async throws(Failure) -> UInt64 {
         let (channel, timeout) = (channel, timeout)
-        let questions = try await KindQuestions(E.kind) { await channel.call($0, timeout: timeout) }
+        let questions = try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }
         return try await questions.erase(String(decoding: bytes, as: UTF8.self)).receipt.revision
     }
 
@@ -133,7 +133,7 @@ public struct EntityReference<E: Entity>: Sendable {
         let query = EntityQuery(
             kind: E.kind, entity: bytes, name: name, payload: payload,
             consistency: consistency)
-        switch await channel.call(.query(query), timeout: timeout) {
+        switch await channel.perform(.query(query), timeout: timeout) {
         case .answered(let answered): return answered
         case .failed(let failure): throw failure.failure
         case .committed, .refused, .document: throw Failure(.unreadableReply, "the node answered something else")

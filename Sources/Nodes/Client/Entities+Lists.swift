@@ -54,6 +54,6 @@ extension EntityCollection {
 
     func questions() async throws(Failure) -> KindQuestions {
         let (channel, timeout) = (channel, timeout)
-        return try await KindQuestions(E.kind) { await channel.call($0, timeout: timeout) }
+        return try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }
     }
 }

@@ -207,3 +207,148 @@ package struct KindQuestions: Sendable {
 
     package static let unexpected = Failure(.unreadableReply, "the node answered something else")
 }
+
+extension KindQuestions {
+    /// Erases an entity.
+    ///
+    /// - Returns: the shard, and the entry with the erasure. Afterwards the entity has no state and no events, and its
+    ///   revisions continue.
+    /// - Throws: `.notFound` if the entity does not exist.
+    package func erase(_ entity: String) async throws(Failure) -> (shard: ShardID, receipt: ErasureReceipt) {
+        let id = try EntityID(entity)
+        let home = id.shard(of: shards)
+        while true {
+            let traces = try await document(home, .traces(of: id.bytes), .linearizable)
+            do throws(Failure) {
+                let body = try await document(home, .erase(id.bytes, traces: traces), .linearizable)
+                do throws(JSONError) {
+                    return (ShardID(kind: kind, number: home), try JSON.decode(ErasureReceipt.self, from: body))
+                } catch { throw Self.unexpected }
+            } catch {
+                // The shard has had so many new entries meanwhile that its owner cannot tell whether the traces are
+                // complete.
+                guard error.code == .conflict, !Task.isCancelled else { throw error }
+            }
+        }
+    }
+
+    /// The progress of an erasure.
+    /// - Parameter patience: how long to wait until every replica's journal is clean.
+    package func standing(of receipt: ErasureReceipt, in shard: ShardID, patience: Duration) async throws(Failure)
+        -> ErasureStanding
+    {
+        let end = ContinuousClock.now + patience
+        while true {
+            let body = try await document(shard.number, .erasure(at: receipt.index), .linearizable)
+            let standing: ErasureStanding
+            do throws(JSONError) { standing = try JSON.decode(ErasureStanding.self, from: body) } catch {
+                throw Self.unexpected
+            }
+            guard !standing.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return standing }
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+    }
+}
+
+/// Selects entities of a kind.
+package struct ListWish: Sendable {
+    package var prefix: String
+    /// An SQLite expression over `id`, `revision` and `state`; empty: all.
+    package var condition: String
+    /// The end of the last page.
+    package var after: String?
+
+    package init(prefix: String = "", condition: String = "", after: String? = nil) {
+        self.prefix = prefix
+        self.condition = condition
+        self.after = after
+    }
+}
+
+/// A page of a kind's entities.
+package struct ListPage: Sendable {
+    package var entities: [ListedEntity] = []
+    /// Nil if there are no more.
+    package var next: String?
+}
+
+extension KindQuestions {
+    /// Entities by shard, and within a shard by the bytes of their ids; each page is current for its shard.
+    ///
+    /// If few entities match, a page may have fewer than `limit`, or none, and still not be the last: see `next`.
+    package func list(_ wish: ListWish, limit: Int) async throws(Failure) -> ListPage {
+        var place =
+            try wish.after.map { (text) throws(Failure) in try ListPlace(text, shards: shards) }
+            ?? ListPlace(shard: 0, id: [])
+        let end = ContinuousClock.now + Self.pageTime
+        var page = ListPage()
+        var bytes = 0
+        var last = place
+        while place.shard < shards {
+            var selection = EntitySelection(
+                after: place.id, prefix: Array(wish.prefix.utf8), condition: wish.condition, limit: 0)
+            // One more than wanted, to know whether there are more.
+            selection.limit = UInt32(clamping: limit - page.entities.count + 1)
+            let found: EntityPage
+            do throws(Failure) { found = try await entities(in: place.shard, selection) } catch {
+                // Return what has been found; the next page reports the error.
+                guard !page.entities.isEmpty, error.code != .badExpression else { throw error }
+                page.next = place.description
+                return page
+            }
+            for entity in found.entities {
+                guard page.entities.count < limit else {
+                    page.next = last.description
+                    return page
+                }
+                page.entities.append(entity)
+                bytes += entity.state?.bytes.count ?? 0
+                last = ListPlace(shard: place.shard, id: Array(entity.id.utf8))
+            }
+            place =
+                found.next.map { ListPlace(shard: place.shard, id: Array($0.utf8)) }
+                ?? ListPlace(shard: place.shard + 1, id: [])
+            if place.shard < shards, bytes >= Self.pageBytes || ContinuousClock.now >= end {
+                page.next = place.description
+                return page
+            }
+        }
+        return page
+    }
+
+    /// After this time a page ends with what it has.
+    private static let pageTime = Duration.seconds(1)
+    private static let pageBytes = 4 << 20
+}
+
+/// The shard and entity after which a list continues.
+private struct ListPlace: CustomStringConvertible {
+    var shard: Int
+    var id: [UInt8]
+
+    private static let version: UInt8 = 1
+
+    init(shard: Int, id: [UInt8]) {
+        self.shard = shard
+        self.id = id
+    }
+
+    init(_ text: String, shards: Int) throws(Failure) {
+        let bytes = text.utf8.count <= 1_024 ? Base64URL.decode(text) ?? [] : []
+        guard bytes.count >= 3, bytes[0] == Self.version, isUTF8(Array(bytes[3...])),
+            bytes.count - 3 <= Limits.entityIDBytes.upperBound
+        else {
+            throw Self.malformed
+        }
+        shard = Int(bytes[1]) << 8 | Int(bytes[2])
+        id = Array(bytes[3...])
+        guard shard < shards else { throw Self.malformed }
+    }
+
+    private static let malformed = Failure(
+        .malformed, "“after” is not where a list of this kind ended; take the “next” of the page before, whole")
+
+    var description: String {
+        Base64URL.encode([Self.version, UInt8(truncatingIfNeeded: shard >> 8), UInt8(truncatingIfNeeded: shard)] + id)
+    }
+}

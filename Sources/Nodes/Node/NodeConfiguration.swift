@@ -1,6 +1,16 @@
+internal import Foundation
 public import HoldfastEngine
+package import HoldfastEntities
 public import Logging
 public import Tracing
+
+#if canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#else
+    internal import Darwin
+#endif
 
 /// The configuration of a node.
 public struct NodeConfiguration: Sendable {
@@ -47,5 +57,32 @@ public struct NodeConfiguration: Sendable {
     /// A node with this folder and default settings.
     public init(dataDirectory: String) {
         self.dataDirectory = dataDirectory
+    }
+}
+
+/// Foundation includes the tz database, so the machine needs none.
+extension TimeZones: TimeZoneRules {
+    package static func offset(of zone: String) -> ((_ time: Int64) -> Int64)? {
+        guard let zone = TimeZone(identifier: zone) else { return nil }
+        return { Int64(zone.secondsFromGMT(for: Date(timeIntervalSince1970: TimeInterval($0)))) }
+    }
+}
+
+/// Reads the system's random numbers 32 at a time, which saves system calls for each command. Used by one thread.
+final class EntropyPool {
+    private var words = [UInt64](repeating: 0, count: 32)
+    private var used = 32
+
+    func next() -> UInt64 {
+        if used == words.count { refill() }
+        defer { used += 1 }
+        return words[used]
+    }
+
+    private func refill() {
+        used = 0
+        // `getentropy` returns at most 256 bytes. It fails only on systems without a random generator.
+        let result = words.withUnsafeMutableBytes { getentropy($0.baseAddress!, $0.count) }
+        if result != 0 { for position in words.indices { words[position] = .random(in: .min ... .max) } }
     }
 }

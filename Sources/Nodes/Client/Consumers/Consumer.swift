@@ -79,6 +79,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
             do {
                 if consumer.isShared {
                     if portion == nil { portion = try await consumer.join() }
+                    let consumer = consumer
                     return try await portion?.next(consumer.persist)
                 }
                 if changes == nil { changes = try await consumer.open() }

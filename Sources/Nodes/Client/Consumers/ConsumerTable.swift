@@ -25,7 +25,7 @@ package struct ConsumerTable: Sendable {
     /// One shard is enough for thousands of consumers that acknowledge once a second.
     private static let shards = 1
 
-    package init(_ channel: any RequestChannel, timeout: Duration) {
+    package init(_ channel: any ClusterAccess, timeout: Duration) {
         records = EntityCollection(channel: channel, timeout: timeout)
     }
 
@@ -162,7 +162,7 @@ package struct ConsumerTable: Sendable {
 
     private func questions(_ kind: String) async throws(Failure) -> KindQuestions {
         let (channel, timeout) = (records.channel, records.timeout)
-        return try await KindQuestions(kind) { await channel.call($0, timeout: timeout) }
+        return try await KindQuestions(kind) { await channel.perform($0, timeout: timeout) }
     }
 
     private func send<C: Command<ConsumerRecord>>(_ command: C, to name: String) async throws(Failure) -> C.Reply
@@ -193,7 +193,7 @@ package struct ConsumerTable: Sendable {
         let command = DirectoryCommand.registerKind(name: ConsumerRecord.kind, shards: Self.shards, replication: nil)
         let body: [UInt8]
         do throws(JSONError) { body = try JSON.encode(command) } catch { throw Failure(.malformed, "\(error)") }
-        if case .failed(let failure) = await records.channel.call(.cluster(.directory(body)), timeout: records.timeout)
+        if case .failed(let failure) = await records.channel.perform(.cluster(.directory(body)), timeout: records.timeout)
         {
             throw failure.failure
         }

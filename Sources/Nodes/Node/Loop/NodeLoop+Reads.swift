@@ -5,6 +5,7 @@ internal import HoldfastJournal
 internal import HoldfastPrimitives
 internal import HoldfastShards
 internal import NIOCore
+internal import Synchronization
 
 /// Reads from the journal for operators' tools.
 ///
@@ -105,4 +106,83 @@ struct KeptCheckpoint {
     var group: GroupID
     var checkpoint: EncodedCheckpoint
     var until: Instant
+}
+
+/// Reads lists and feeds from the journal.
+extension NodeLoop {
+    func load(_ load: EngineOutputs.ShardLoad) {
+        let answer = answering(load.token)
+        let ticket = ReadTicket()
+        tickets[load.token] = ticket
+        switch load.question.topic {
+        case .events(let selection):
+            journal.feed(
+                load.group, selection, through: load.through, as: load.form, isWanted: { ticket.isWanted }
+            ) { result in
+                answer(result.map { .document($0) })
+            }
+        case .traces(let entity):
+            journal.traces(load.group, of: entity, through: load.through) { result in answer(result.map(Self.document))
+            }
+        case .work, .settle, .code, .erase, .erasure, .activate, .mark, .erasures:
+            preconditionFailure("the engine answers it without the disk")
+        case .entities(let selection):
+            journal.entities(
+                load.group, selection, changed: load.changed ?? [], quarantined: load.quarantined,
+                isWanted: { ticket.isWanted }
+            ) { result in
+                answer(result.map(Self.response))
+            }
+        }
+    }
+
+    private static func response(_ page: Result<EntityPage, ConditionError>) -> Response {
+        switch page {
+        case .success(let page): document(page)
+        case .failure(let error): .failed(RequestFailure(.invalid, .badExpression, error.message))
+        }
+    }
+}
+
+/// Whether a caller still waits for a read. The event loop sets it, and the journal's thread checks it.
+final class ReadTicket: Sendable {
+    private let wanted = Mutex(true)
+
+    var isWanted: Bool { wanted.withLock { $0 } }
+    func tear() { wanted.withLock { $0 = false } }
+}
+
+extension EventPage {
+    /// The answer for a page of the journal. A page that has reached a limit may not be the last.
+    static func response(_ stored: [StoredEvent], limit: Int, through: LogIndex, as form: EventForm?) -> Response {
+        let events = stored.map { event in
+            var shown = EntityEvent(
+                revision: event.revision, index: event.index, term: event.term, event: JSONText(checked: event.event),
+                version: event.version,
+                requestID: event.request?.key, caller: event.caller, recordedAt: event.recordedAt.milliseconds)
+            // One that cannot be read is shown as it is.
+            if let form, event.version < form.version, let parts = try? form.read(event.event, of: event.version),
+                parts != [event.event]
+            {
+                shown.today = parts.map { JSONText(checked: $0) }
+            }
+            return shown
+        }
+        let bytes = stored.reduce(0) { $0 + $1.event.count }
+        let page = EventPage(
+            events: events, through: through, isLast: stored.count < limit && bytes < EntityHistory.pageBytesMax)
+        do throws(JSONError) {
+            return .document(try JSON.encode(page, reserving: bytes + 128 * stored.count + 64))
+        } catch {
+            return .failed(
+                RequestFailure(.invalid, .quarantined, "the entity's events cannot be written as JSON: \(error)"))
+        }
+    }
+}
+
+extension RequestID {
+    /// The caller's idempotency key.
+    fileprivate var key: String? {
+        if case .key(let bytes) = self { String(decoding: bytes, as: UTF8.self) } else { nil }
+    }
 }

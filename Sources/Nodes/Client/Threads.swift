@@ -1,3 +1,4 @@
+internal import Foundation
 package import NIOCore
 internal import Synchronization
 
@@ -31,5 +32,15 @@ package final class LoopExecutor: TaskExecutor {
             return ready
         }
         for job in jobs { job.runSynchronously(on: asUnownedTaskExecutor()) }
+    }
+}
+
+/// Runs blocking work on a thread of its own: SQLite never runs on the cooperative pool or on an event loop.
+package enum BlockingThread {
+    package static func run(_ name: String, _ body: @escaping @Sendable () -> Void) {
+        let thread = Thread(block: body)
+        thread.name = name
+        thread.stackSize = 8 << 20
+        thread.start()
     }
 }

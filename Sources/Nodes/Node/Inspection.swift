@@ -1,0 +1,252 @@
+internal import HoldfastDirectory
+public import HoldfastEngine
+public import HoldfastEntities
+internal import HoldfastJSON
+public import HoldfastPrimitives
+public import HoldfastRaft
+package import HoldfastShards
+
+/// Questions about one node's replica of a group, for backups and checks.
+extension ClusterAccess {
+    /// How far the node's log of the group goes.
+    public func standing(of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)) async throws(Failure)
+        -> ReplicaStanding
+    {
+        try await ask(group, node, .standing, timeout)
+    }
+
+    /// Committed entries `from...through`, or as many of them as fit in a page.
+    public func entries(
+        of group: GroupID, on node: NodeID, from: LogIndex, through: LogIndex, timeout: Duration = .seconds(10)
+    ) async throws(Failure) -> [Entry] {
+        let bytes = try await document(group, node, .entries(from: from, through: through), timeout)
+        do throws(MalformedBytes) { return try EntryPage(encoded: bytes).entries } catch {
+            throw Failure(.unreadableReply, "the node's answer holds no entries: \(error)")
+        }
+    }
+
+    /// The node reads and verifies entries `from...through`, or the first of them, on its disk.
+    public func digest(
+        of group: GroupID, on node: NodeID, from: LogIndex, through: LogIndex, timeout: Duration = .seconds(10)
+    ) async throws(Failure) -> ReplicaDigest {
+        try await ask(group, node, .digest(from: from, through: through), timeout)
+    }
+
+    /// Hashes of the node's states in the checkpoint at `index`, or in the newest if that is 0: a page of those after
+    /// an id.
+    package func states(
+        of group: GroupID, on node: NodeID, at index: LogIndex, after entity: [UInt8], timeout: Duration = .seconds(10)
+    ) async throws(Failure) -> StateDigests {
+        let bytes = try await document(group, node, .states(at: index, after: entity), timeout)
+        do throws(MalformedBytes) { return try StateDigests(encoded: bytes) } catch {
+            throw Failure(.unreadableReply, "the node's answer does not say what its states come to: \(error)")
+        }
+    }
+
+    /// The node rebuilds some of the group's states from their events.
+    package func remake(_ entities: [[UInt8]], of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10))
+        async throws(Failure) -> RemakeReport
+    {
+        try await ask(group, node, .remake(entities), timeout)
+    }
+
+    /// The node's newest durable checkpoint of the group: its place, and `ShardCheckpoint.encoded()`.
+    public func checkpoint(
+        of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)
+    ) async throws(Failure) -> (point: SnapshotPoint, bytes: [UInt8]) {
+        var bytes: [UInt8] = []
+        while true {
+            let answer = try await document(group, node, .checkpoint(offset: UInt64(bytes.count)), timeout)
+            let part: CheckpointPart
+            do throws(MalformedBytes) { part = try CheckpointPart(encoded: answer) } catch {
+                throw Failure(.unreadableReply, "the node's answer is no piece of a checkpoint: \(error)")
+            }
+            guard part.offset == UInt64(bytes.count) else {
+                throw Failure(.unreadableReply, "the checkpoint changed while it was fetched; try again")
+            }
+            bytes += part.bytes
+            if UInt64(bytes.count) >= part.bytesTotal || part.bytes.isEmpty { return (part.point, bytes) }
+        }
+    }
+
+    /// The shard's owner holds commands for a moment, so that a backup has all shards as of one moment.
+    /// - Returns: the shard's last entry, once everything answered before is committed.
+    public func hold(
+        _ group: GroupID, on node: NodeID, cut: UInt64, milliseconds: UInt32, timeout: Duration
+    ) async throws(Failure) -> CutPoint {
+        try await ask(group, node, .hold(cut: cut, milliseconds: milliseconds), timeout)
+    }
+
+    /// Ends a hold.
+    /// - Throws: `cut-broken` if the hold was interrupted.
+    public func release(_ group: GroupID, on node: NodeID, cut: UInt64, timeout: Duration) async throws(Failure)
+        -> CutPoint
+    {
+        try await ask(group, node, .release(cut: cut), timeout)
+    }
+
+    private func ask<D: Decodable>(
+        _ group: GroupID, _ node: NodeID, _ question: ReplicaInquiry.Question, _ timeout: Duration
+    ) async throws(Failure) -> D {
+        let bytes = try await document(group, node, question, timeout)
+        do throws(JSONError) { return try JSON.decode(D.self, from: bytes) } catch {
+            throw Failure(.unreadableReply, "the node's answer is not a \(D.self): \(error)")
+        }
+    }
+
+    private func document(
+        _ group: GroupID, _ node: NodeID, _ question: ReplicaInquiry.Question, _ timeout: Duration
+    ) async throws(Failure) -> [UInt8] {
+        let request = Request.cluster(.replica(ReplicaInquiry(node: node, group: group, question: question)))
+        switch await perform(request, timeout: timeout) {
+        case .document(let body): return body
+        case .failed(let failure): throw failure.failure
+        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
+        }
+    }
+}
+
+/// All erasures of a cluster, to be applied when an older backup is restored.
+package struct ErasureList: Codable, Sendable {
+    package var cluster: String
+    /// Shards with erasures.
+    package var shards: [Shard]
+
+    package struct Shard: Codable, Sendable {
+        /// `account/3`
+        package var shard: String
+        /// The key of the hashes.
+        package var pepper: UniqueID
+        package var erased: [ErasedEntity]
+    }
+
+    package var count: Int { shards.reduce(0) { $0 + $1.erased.count } }
+}
+
+extension ClusterAccess {
+    /// - Parameter timeout: for each shard.
+    package func erasures(timeout: Duration = .seconds(10)) async throws(Failure) -> ErasureList {
+        let map = try await clusterMap(timeout: timeout)
+        var list = ErasureList(cluster: map.cluster.description, shards: [])
+        for kind in map.kinds {
+            let questions = try await questions(about: kind.name, timeout: timeout)
+            for number in 0..<kind.shards {
+                let (pepper, erased) = try await questions.erasures(in: number)
+                if let pepper, !erased.isEmpty {
+                    list.shards.append(
+                        ErasureList.Shard(shard: "\(kind.name)/\(number)", pepper: pepper, erased: erased))
+                }
+            }
+        }
+        return list
+    }
+}
+
+extension KindQuestions {
+    fileprivate func erasures(in shard: Int) async throws(Failure) -> (pepper: UniqueID?, [ErasedEntity]) {
+        var (erased, next): ([ErasedEntity], UInt64?) = ([], 0)
+        var pepper: UniqueID?
+        while let first = next {
+            let body = try await document(shard, .erasures(from: first), .linearizable)
+            let page: ErasurePage
+            do throws(JSONError) { page = try JSON.decode(ErasurePage.self, from: body) } catch {
+                throw Self.unexpected
+            }
+            (pepper, next) = (page.pepper, page.next)
+            erased += page.erased
+        }
+        return (pepper, erased)
+    }
+}
+
+/// The result of rebuilding states from their events.
+package struct RemadeStates: Sendable {
+    package var entities = 0
+    /// Nodes that have rebuilt all of theirs.
+    package var nodes: Set<NodeID> = []
+    /// Why the other nodes have not.
+    package var pending: [NodeID: String] = [:]
+}
+
+extension ClusterAccess {
+    /// Rebuilds the states of a kind, or of one entity, from their events on every node with a replica.
+    ///
+    /// - Throws: `.notFound` for an entity that does not exist, `events-trimmed` if no node has all events. Then
+    ///   nothing has changed.
+    package func remake(_ entity: String?, of kind: String, timeout: Duration = .seconds(10)) async throws(Failure)
+        -> RemadeStates
+    {
+        let questions = try await questions(about: kind, timeout: timeout)
+        let status = try await status(timeout: timeout)
+        var found = RemadeStates()
+        if let entity {
+            let id = try EntityID(entity)
+            try await remake(
+                [id.bytes], in: ShardID(kind: kind, number: id.shard(of: questions.shards)), status, &found, timeout)
+            guard found.entities > 0 || !found.pending.isEmpty else {
+                throw Failure(.notFound, "nothing is known of “\(entity)”: there is nothing to make again")
+            }
+        } else {
+            for number in 0..<questions.shards { try await remakeAll(in: number, questions, status, &found, timeout) }
+        }
+        if found.nodes.isEmpty, let first = found.pending.min(by: { $0.key < $1.key }) {
+            throw Failure(
+                first.value.contains(Self.trimmed) ? .eventsTrimmed : .unavailable,
+                "nothing was made again: node \(first.key) \(first.value)")
+        }
+        return found
+    }
+
+    private func remakeAll(
+        in number: Int, _ questions: KindQuestions, _ status: ClusterStatus, _ found: inout RemadeStates,
+        _ timeout: Duration
+    ) async throws(Failure) {
+        var selection = EntitySelection(limit: 64)
+        while true {
+            let page = try await questions.entities(in: number, selection)
+            let entities = page.entities.map { Array($0.id.utf8) }
+            if !entities.isEmpty {
+                try await remake(entities, in: ShardID(kind: questions.kind, number: number), status, &found, timeout)
+            }
+            guard let next = page.next else { return }
+            selection.after = Array(next.utf8)
+        }
+    }
+
+    private func remake(
+        _ entities: [[UInt8]], in shard: ShardID, _ status: ClusterStatus, _ found: inout RemadeStates,
+        _ timeout: Duration
+    ) async throws(Failure) {
+        guard let state = status.shards.first(where: { $0.shard == "\(shard)" }) else {
+            throw Failure(.unavailable, "nobody says where \(shard) is")
+        }
+        let silent = Set(status.members.filter { !$0.isReachable }.map(\.node))
+        var most = 0
+        for node in (state.voters + state.learners).sorted() {
+            if silent.contains(node) {
+                found.pending[node] = "cannot be reached"
+                continue
+            }
+            do throws(Failure) {
+                let report = try await remake(entities, of: state.group, on: node, timeout: timeout)
+                most = max(most, report.remade)
+                if let first = report.kept.first {
+                    found.pending[node] = "keeps the state of “\(first)” as it is, as \(Self.trimmed)"
+                } else if report.remade > 0 {
+                    found.nodes.insert(node)
+                }
+            } catch {
+                found.pending[node] = "has not: \(error.message)"
+            }
+        }
+        found.entities += most
+        found.nodes.subtract(found.pending.keys)
+    }
+
+    private static var trimmed: String { "some of its events are trimmed" }
+}
+
+extension Failure.Code {
+    /// Some of the events needed to rebuild a state are trimmed.
+    package static let eventsTrimmed = Self("events-trimmed")
+}

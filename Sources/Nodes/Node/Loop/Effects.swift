@@ -1,0 +1,132 @@
+internal import HoldfastEngine
+public import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import NIOCore
+
+/// The handlers of entities' effects, by the effects' names.
+///
+/// ```swift
+/// var effects = EffectHandlers()
+/// effects.handle(SendReceipt.self) { receipt, run in
+///     try await mailer.send(receipt.text, idempotencyKey: run.key)
+/// }
+/// ```
+/// An effect is done at least once, by the node that owns the entity's shard, after the decision is committed. It is
+/// tried until it is done or an operator drops it:
+///
+/// | the handler | the effect |
+/// | --- | --- |
+/// | returns | is done |
+/// | throws | is retried after a delay that doubles from a second to five minutes |
+/// | throws ``EffectFailure/later(_:)`` | is retried after exactly that time |
+/// | throws ``EffectFailure/givenUp(_:)`` | waits for an operator; if the entity gave a `failed` command, that follows instead |
+/// | does not return within 60 seconds | is retried, and the handler's task is cancelled. If the handler returns after all, the effect is done |
+/// | crashes the process | is retried by the shard's next owner, five seconds after it takes over. `effects pause` stops that until the handler is repaired |
+///
+/// So two attempts may run at the same time, after a time-out or a change of owner. Pass the key on to systems that
+/// detect repetitions.
+public struct EffectHandlers: Sendable {
+    typealias Handler = @Sendable (_ payload: [UInt8], _ run: EffectCall) async throws -> Void
+    var handlers: [String: Handler] = [:]
+
+    /// Creates an empty set.
+    public init() {}
+
+    /// Registers the handler of a type of effects, in place of an earlier one.
+    public mutating func handle<E: Effect>(
+        _: E.Type, _ body: @escaping @Sendable (_ effect: E, _ run: EffectCall) async throws -> Void
+    ) {
+        handlers[E.name] = { payload, run in
+            let effect: E
+            do throws(JSONError) { effect = try JSON.decode(E.self, from: payload) } catch {
+                throw EffectFailure.givenUp("\(E.name) cannot be read: \(error)")
+            }
+            try await body(effect, run)
+        }
+    }
+}
+
+/// One attempt at an effect.
+public struct EffectCall: Hashable, Sendable {
+    /// The same in every attempt, and unique across effects and clusters.
+    public var key: String
+    /// The entity that asked for it.
+    public var entity: String
+}
+
+/// An error that a handler throws to control the retries.
+public enum EffectFailure: Error, Hashable, Sendable {
+    /// Retrying does not help: the effect waits for an operator.
+    case givenUp(String)
+    /// Try again after this time.
+    case later(Duration)
+}
+
+/// One call of a handler, which is application code and may never return.
+enum EffectAttempt {
+    /// A longer attempt has failed, and its task is cancelled.
+    static let limit = TimeAmount.seconds(60)
+    /// The most characters of a handler's error that are kept.
+    private static let reasonMax = 500
+
+    /// - Parameters:
+    ///   - loop: the loop that this is called on.
+    ///   - report: called on the loop with the result, at the latest after the limit. Called again if the handler
+    ///     returns without an error after that.
+    static func begin(
+        _ handler: @escaping EffectHandlers.Handler, _ run: EngineOutputs.EffectRun, on loop: any EventLoop,
+        then report: @escaping @Sendable (EffectEnd) -> Void
+    ) {
+        // Nil after the result is reported.
+        let timeout = NIOLoopBoundBox<Scheduled<Void>?>(nil, eventLoop: loop)
+        let handling = Task {
+            let end = await end(of: handler, run)
+            loop.execute {
+                let isInTime = timeout.value != nil
+                timeout.value?.cancel()
+                timeout.value = nil
+                if isInTime || end == .done { report(end) }
+            }
+        }
+        timeout.value = loop.scheduleTask(in: limit) {
+            timeout.value = nil
+            handling.cancel()
+            report(.failed("the handler did not return within \(limit.nanoseconds / 1_000_000_000) seconds"))
+        }
+    }
+
+    private static func end(of handler: EffectHandlers.Handler, _ run: EngineOutputs.EffectRun) async -> EffectEnd {
+        do {
+            try await handler(run.payload, EffectCall(key: run.key, entity: run.entity))
+            return .done
+        } catch EffectFailure.givenUp(let reason) {
+            return .givenUp(reason)
+        } catch EffectFailure.later(let pause) {
+            return .failed("the handler asked for a later attempt", retryAfter: max(pause.span, .zero))
+        } catch {
+            return .failed(String("\(error)".prefix(reasonMax)))
+        }
+    }
+}
+
+extension NodeLoop {
+    /// Has an effect done beside the loop, and tells the engine what came of it.
+    func perform(_ run: EngineOutputs.EffectRun) {
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        guard let handler = effects.handlers[run.effect] else {
+            // Not at once: the engine is handing out its turn.
+            return loop.assumeIsolated().execute { [self] in
+                effectEnded(run, .failed("this node's program has no handler “\(run.effect)”"))
+            }
+        }
+        EffectAttempt.begin(handler, run, on: loop) { end in bound.value.effectEnded(run, end) }
+    }
+
+    private func effectEnded(_ run: EngineOutputs.EffectRun, _ end: EffectEnd) {
+        guard !hasStopped else { return }
+        beginTurn()
+        engine.effectEnded(run.group, run.work, end)
+        flushSoon()
+    }
+}
