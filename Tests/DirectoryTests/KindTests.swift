@@ -305,11 +305,9 @@ struct MoveTests {
         #expect(placed(runners: Set(nodes(1, 2, 4)), silent: []) == nodes(1, 2, 4))
     }
 
-    @Test("A handler's effects are paused once the upgrade is finished, until they are resumed, and over a checkpoint")
+    @Test("A handler's effects are paused until they are resumed, and over a checkpoint")
     func pausedEffects() throws {
         var state = try DirectoryState.cluster(1)
-        #expect(refusal { try state.perform(.pauseEffects(handler: "receipt")) }?.code == .formatHoldout)
-        _ = try state.perform(.finalizeFormat(floor: 2))
         #expect(try state.perform(.pauseEffects(handler: "receipt")) == [.effectsPaused(handler: "receipt")])
         #expect(try state.perform(.pauseEffects(handler: "receipt")) == [])
         #expect(try JSON.decode(DirectoryState.self, from: try JSON.encode(state)).pausedEffects == ["receipt"])
@@ -322,8 +320,6 @@ struct MoveTests {
     @Test("Timers are held from a restore until they are released, and over a checkpoint")
     func heldTimers() throws {
         var state = try DirectoryState.cluster(1)
-        #expect(refusal { try state.perform(.holdTimers(before: 7)) }?.code == .formatHoldout)
-        _ = try state.perform(.finalizeFormat(floor: 2))
         #expect(try state.perform(.releaseTimers) == [])
         #expect(try state.perform(.holdTimers(before: 7)) == [.timersHeld(before: 7)])
         #expect(try JSON.decode(DirectoryState.self, from: try JSON.encode(state)).timersHeldBefore == 7)

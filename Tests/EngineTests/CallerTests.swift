@@ -19,7 +19,7 @@ import Testing
         let node = try LoneNode()
         let clients = [ClientID(1): "alice", ClientID(2): nil]
         for (client, name) in clients.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-            node.turn { $0.clientConnected(client, version: 2, name: name) }
+            node.turn { $0.clientConnected(client, name: name) }
             for claim in ["mallory", nil] {
                 var frame = ByteWriter()
                 frame.write(UInt64(1))
@@ -49,7 +49,6 @@ import Testing
             #expect(try reader.readRequest() == .command(command))
             #expect(reader.isAtEnd)
         }
-        #expect(Request.command(command(by: "alice")).spoken(in: 1) == .command(command(by: nil)))
     }
 
     private struct Note: Entity {

@@ -33,16 +33,6 @@ import Testing
         }
     }
 
-    @Test func `an older node is not asked what it does not know`() {
-        var command = EntityCommand(kind: "counter", entity: [97], name: "increment", payload: [], request: nil)
-        #expect(Request.command(command).spoken(in: 1) != nil)
-        command.expectedRevision = 3
-        #expect(
-            Request.command(command).spoken(in: 1) == nil && Request.command(command).spoken(in: 2) == .command(command)
-        )
-        #expect(Request.shard(questions[0]).spoken(in: 1) == nil)
-    }
-
     @Test func `a page of events is read as it was written, and refused when cut short`() throws {
         let place = LogPlace(index: LogIndex(5), term: Term(3), passed: 1)
         let event = FeedEvent(

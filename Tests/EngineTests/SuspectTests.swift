@@ -113,7 +113,7 @@ import Testing
         while !reader.isAtEnd {
             if case .forward(_, _, .query(let query)) = try reader.readPeerMessage() { attempts.append(query.attempt) }
         }
-        #expect(attempts == [version == 1 ? .first : .afterLoss])
+        #expect(attempts == [.afterLoss])
     }
 
     @Test(arguments: [ReadConsistency.linearizable, .local])

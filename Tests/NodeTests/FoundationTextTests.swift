@@ -121,16 +121,14 @@ import Testing
         #expect(schema.commands[0].reply == ["type": "string", "format": "date-time"])
     }
 
-    /// Programs of release 0.1 must be able to read everything that is stored and answered, as long as they may run.
-    @Test(arguments: [FormatVersion.first, FormatVersion.second])
-    func `the form of earlier programs stays until all read the new one`(floor: UInt32) throws {
-        let (date, photo) = floor == 1 ? ("794059200.0", "[1,2]") : (#""2026-03-01T12:00:00.000Z""#, #""AQI=""#)
+    @Test func `both forms of a command lead to texts in events, replies and states`() throws {
+        let (date, photo) = (#""2026-03-01T12:00:00.000Z""#, #""AQI=""#)
         for payload in [#"{"at":794059200,"photo":[1,2]}"#, #"{"at":"2026-03-01T12:00:00Z","photo":"AQI="}"#] {
             var machine = try ShardMachine(
                 runtime: KindRuntime(Visit.self), settings: ShardSettings(), restored: .newborn)
             let command = CommandRequest(
                 entity: Array("a".utf8), name: "come", payload: Array(payload.utf8), request: nil, attempt: .first)
-            guard case .propose(let staged) = machine.submit(command, wall: .zero, floor: floor) else {
+            guard case .propose(let staged) = machine.submit(command, wall: .zero) else {
                 Issue.record("not decided")
                 return
             }
@@ -141,9 +139,9 @@ import Testing
             machine.proposed(staged, at: entry.index, term: entry.term)
             _ = try machine.apply(entry)
             let state = #"{"last":\#(date),"photos":[\#(photo)]}"#
-            guard case .answer(let answer, _) = machine.askState(entity: command.entity, on: .committed, floor: floor),
+            guard case .answer(let answer, _) = machine.askState(entity: command.entity, on: .committed),
                 case .answer(let last, _) = machine.ask(
-                    entity: command.entity, query: "last", payload: [], on: .committed, floor: floor)
+                    entity: command.entity, query: "last", payload: [], on: .committed)
             else {
                 Issue.record("not answered")
                 return

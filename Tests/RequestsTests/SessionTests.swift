@@ -2,6 +2,7 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
 import Testing
+
 @testable import HoldfastRequests
 
 @Suite struct SessionTests {
@@ -61,23 +62,6 @@ import Testing
         }
         #expect(program.failure(call)?.outcome == .notCommitted)
         #expect(place < 150)
-    }
-
-    @Test func `an owner of version 1 names no place: a node does`() throws {
-        var program = Program()
-        let call = program.begin(.increment())
-        program.answer(call, .expired(place: nil))
-        program.resume()
-        #expect(program.sent.last?.request == .cluster(.openSession))
-        // No request that could take effect is pending.
-        program.lose(call)
-        program.resume()
-        #expect(program.sent.last?.request == .cluster(.openSession))
-        program.answer(call, .document(Array(#"{"client":5,"opened":1700000000000}"#.utf8)))
-        program.resume()
-        #expect(program.session(call)?.opened == 1_700_000_000_000)
-        program.answer(call, .done)
-        #expect(program.answers[call] == .done)
     }
 
     @Test func `a command whose session is forgotten is never sent under another id if it may have taken effect`() {

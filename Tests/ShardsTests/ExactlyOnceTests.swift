@@ -76,39 +76,21 @@ struct ExactlyOnceTests {
         #expect(try leader.replica.ask("alice").json == "10")
     }
 
-    @Test(
-        "what a program of format 1 recorded is found under format 2, and one of format 2 records as such a program under floor 1"
-    )
+    @Test("a retry finds what release 0.1 recorded with a hash of the payload's bytes")
     func acrossFormats() throws {
         var leader = try Leader()
         var command = CommandRequest.increment(by: 10, .key("k"))
         command.payload = Array(#"{"by": 10}"#.utf8)
-        func record(floor: UInt32) throws -> UInt64? {
-            var copy = leader
-            guard
-                case .propose(let record) = copy.replica.machine.submit(
-                    command, wall: WallTime(milliseconds: 1), floor: floor)
-            else { return nil }
-            return try EntryRecord(encoded: record.payload).fingerprint
-        }
-        let old = try #require(try record(floor: 1))
-        #expect(
-            old
-                == Checksum.xxh64(
-                    command.payload,
-                    seed: Checksum.xxh64(command.entity, seed: Checksum.xxh64(Array("increment".utf8), seed: 0))))
-        #expect(try record(floor: 2) != old)
-        guard
-            case .propose(let record) = leader.replica.machine.submit(
-                command, wall: WallTime(milliseconds: 1), floor: 1)
-        else {
-            Issue.record("nothing was proposed")
-            return
-        }
-        let entry = leader.log.append(.record, record.payload)
-        leader.replica.machine.proposed(record, at: entry.index, term: entry.term)
+        let old = Checksum.xxh64(
+            command.payload,
+            seed: Checksum.xxh64(command.entity, seed: Checksum.xxh64(Array("increment".utf8), seed: 0)))
+        #expect(CommandFingerprint(command).recorded != old)
+        let record = EntryRecord(
+            entity: command.entity, firstRevision: 1, events: Array(#"[{"incremented":{"by":10}}]"#.utf8),
+            request: command.request, fingerprint: old, reply: Array("10".utf8), recordedAt: WallTime(milliseconds: 1))
+        _ = leader.log.append(.record, record.encoded())
         let reply = try #require(try leader.commit().first?.reply)
-        #expect(leader.replica.machine.submit(command, wall: WallTime(milliseconds: 2), floor: 2) == .done(reply))
+        #expect(leader.replica.machine.submit(command, wall: WallTime(milliseconds: 2)) == .done(reply))
     }
 
     @Test("a key belongs to its entity; a session's number belongs to the shard")

@@ -6,13 +6,12 @@ import Testing
 
 @Suite("Places of sessions")
 struct PlaceTests {
-    private static let floor = FormatVersion.second
 
     private func begin(
-        _ leader: inout Leader, _ client: UInt64, at place: Int64, wall: Int64 = 1_000, floor: UInt32 = floor
+        _ leader: inout Leader, _ client: UInt64, at place: Int64, wall: Int64 = 1_000
     ) -> Submission {
         leader.replica.machine.submit(
-            .increment(by: 1, .request(1, of: client, opened: place)), wall: WallTime(milliseconds: wall), floor: floor)
+            .increment(by: 1, .request(1, of: client, opened: place)), wall: WallTime(milliseconds: wall))
     }
 
     @Test(
@@ -43,16 +42,14 @@ struct PlaceTests {
         }
     }
 
-    @Test("below the floor a clock is a place, as version 1 has it, if it is less than a day ahead of the owner's")
+    @Test("a client's clock is no place")
     func clocks() throws {
         var leader = try Leader()
         let (now, hour): (Int64, Int64) = (1_700_000_000_000, 3_600_000)
-        #expect(begin(&leader, 1, at: now + 23 * hour, wall: now, floor: 1).isProposal)
-        #expect(begin(&leader, 1, at: now - 9_000 * hour, wall: now, floor: 1).isProposal)
-        #expect(begin(&leader, 1, at: now + 25 * hour, wall: now, floor: 1).code == .sessionExpired)
-        #expect(begin(&leader, 1, at: .max, wall: now, floor: 1).code == .sessionExpired)
-        #expect(begin(&leader, 1, at: .max, wall: .max, floor: 1).code == .sessionExpired)
-        #expect(begin(&leader, 1, at: now, wall: now, floor: 2).code == .sessionExpired)
+        #expect(begin(&leader, 1, at: now + 25 * hour, wall: now).code == .sessionExpired)
+        #expect(begin(&leader, 1, at: .max, wall: now).code == .sessionExpired)
+        #expect(begin(&leader, 1, at: .max, wall: .max).code == .sessionExpired)
+        #expect(begin(&leader, 1, at: now, wall: now).code == .sessionExpired)
     }
 
     @Test("a shard that has taken the last place there is says so without an overflow")

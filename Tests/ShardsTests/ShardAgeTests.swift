@@ -65,7 +65,7 @@ import Testing
         }
         func agingRecord(after seconds: Int64) -> [UInt8]? {
             leader.replica.machine.agingRecord(
-                wall: .zero, at: .zero + .seconds(seconds), salt: .zero, floor: FormatVersion.newest)
+                wall: .zero, at: .zero + .seconds(seconds), salt: .zero)
         }
         #expect(try refusal(after: 100) == 500_000)
         #expect(agingRecord(after: 100) == nil)
@@ -84,14 +84,12 @@ import Testing
         var leader = try Leader(settings: Self.settings)
         func old(_ number: Int, wall: Int64) throws {
             let command = CommandRequest.increment(by: 1, Self.key(number))
-            guard
-                case .propose(let record) = leader.replica.machine.submit(
-                    command, wall: WallTime(milliseconds: wall), floor: 1)
-            else {
-                throw Unexpected("no proposal")
-            }
-            let entry = leader.log.append(.record, record.payload)
-            leader.replica.machine.proposed(record, at: entry.index, term: entry.term)
+            let record = EntryRecord(
+                entity: command.entity, firstRevision: UInt64(number + 1),
+                events: Array(#"[{"incremented":{"by":1}}]"#.utf8),
+                request: command.request, fingerprint: 1, reply: Array("\(number + 1)".utf8),
+                recordedAt: WallTime(milliseconds: wall))
+            _ = leader.log.append(.record, record.encoded())
             try leader.commit()
         }
         // One clock was far ahead, which must not make later keys stay forever.

@@ -46,10 +46,10 @@ import Testing
         #expect(answer == .welcome(Welcome(version: WireVersion.supported.upperBound, identity: identity)))
 
         var former = ConnectionMachine.accepting()
-        let older = Hello(role: .client, identity: .client(), versions: 1...1)
+        let older = Hello(role: .client, identity: .client(), versions: 1...2)
         _ = former.received(HandshakeMessage.hello(older).encoded(), from: "there")
         let answerToOlder = former.decide(.welcome, as: identity)
-        #expect(answerToOlder == .welcome(Welcome(version: 1, identity: identity)))
+        #expect(answerToOlder == .welcome(Welcome(version: 2, identity: identity)))
 
         var other = ConnectionMachine.accepting()
         let tooNew = Hello(role: .client, identity: .client(), versions: 7...9)
@@ -62,8 +62,22 @@ import Testing
         #expect(error.code == .rejected)
         #expect(answer.code == .version)
         #expect(
-            answer.message.contains("1 to \(WireVersion.supported.upperBound)") && answer.message.contains("7 to 9"))
+            answer.message.contains("2 to \(WireVersion.supported.upperBound)") && answer.message.contains("7 to 9"))
         #expect(other.isEnded)
+    }
+
+    @Test(
+        "Nodes and clients of release 0.1 are refused, and learn what to upgrade first",
+        arguments: [Hello.Role.client, .peerMain])
+    func firstRelease(role: Hello.Role) {
+        var machine = ConnectionMachine.accepting()
+        let hello = Hello(role: role, identity: role == .client ? .client() : identity, versions: 1...1)
+        guard case .fail(_, let answer?) = machine.received(HandshakeMessage.hello(hello).encoded(), from: "there")
+        else {
+            Issue.record("the hello was not refused")
+            return
+        }
+        #expect(answer.code == .version && answer.message.contains("to Holdfast 0.2 first"))
     }
 
     @Test("A dialer greets and is open when it is welcomed")
@@ -73,7 +87,7 @@ import Testing
         #expect(machine.greeting == hello)
         var theirs = identity
         theirs.node = NodeID(9)
-        let welcome = Welcome(version: 1, identity: theirs)
+        let welcome = Welcome(version: 2, identity: theirs)
         let opened = machine.received(HandshakeMessage.welcome(welcome).encoded(), from: "there")
         #expect(opened == .opened(welcome))
         #expect(machine.isOpen)
@@ -89,9 +103,9 @@ import Testing
         var noCluster = right
         noCluster.cluster = nil
         let cases: [(Welcome, Rejection.Code)] = [
-            (Welcome(version: 1, identity: otherCluster), .otherCluster),
-            (Welcome(version: 1, identity: noCluster), .otherCluster),
-            (Welcome(version: 1, identity: identity), .otherNode),
+            (Welcome(version: 2, identity: otherCluster), .otherCluster),
+            (Welcome(version: 2, identity: noCluster), .otherCluster),
+            (Welcome(version: 2, identity: identity), .otherNode),
             (Welcome(version: WireVersion.supported.upperBound + 1, identity: right), .version),
         ]
         for (welcome, code) in cases {
@@ -111,7 +125,7 @@ import Testing
     @Test("Anything but the message that is due ends the handshake")
     func outOfTurn() {
         let hello = HandshakeMessage.hello(Hello(role: .client, identity: .client())).encoded()
-        let welcome = HandshakeMessage.welcome(Welcome(version: 1, identity: identity)).encoded()
+        let welcome = HandshakeMessage.welcome(Welcome(version: 2, identity: identity)).encoded()
         for frame in [welcome, [1, 2, 3], Array("GET / HTTP/1.1".utf8)] {
             var machine = ConnectionMachine.accepting()
             guard case .fail(let error, _) = machine.received(frame, from: "there") else {

@@ -24,7 +24,7 @@ extension Engine {
         watchDisk()
         pulse()
         if clock.isTellingDue(now: now, interval: settings.clockInterval) {
-            for peer in peers.connected where peers[peer]!.version >= 2 { post(.clock(wall), to: peer) }
+            for peer in peers.connected { post(.clock(wall), to: peer) }
         }
         expireHolds()
         expireRequests()

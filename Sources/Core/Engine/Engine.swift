@@ -47,7 +47,6 @@ public final class Engine {
     var forwarded: ForwardedRequests
     var reads = JournalReads()
     var nextReadRound: UInt64 = 1
-    var lastOpened: Int64 = 0
     @exclusivity(unchecked) var watched: Set<WatchedEntity> = []
     let crashGuard: CrashGuard
     /// Entities that were requested and that this program cannot read.
@@ -121,7 +120,7 @@ public final class Engine {
 
     /// The format that every member can read, by the committed directory: nothing newer is written or sent. See
     /// `FormatVersion`.
-    public var formatFloor: UInt32 { directory?.formatFloor ?? FormatVersion.first }
+    public var formatFloor: UInt32 { max(directory?.formatFloor ?? 0, FormatVersion.oldest) }
 
     func notice(
         _ message: String, group: GroupID? = nil, term: Term? = nil, node: NodeID? = nil, detail: String? = nil,

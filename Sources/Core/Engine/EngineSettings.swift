@@ -9,7 +9,7 @@ public struct EngineSettings: Sendable {
     public var shard = ShardSettings()
     public var plan = PlanSettings()
     /// The versions of Holdfast's own formats that this node supports. A cluster that it founds starts with the newest.
-    public var formats: ClosedRange<UInt32> = FormatVersion.first...FormatVersion.newest
+    public var formats: ClosedRange<UInt32> = FormatVersion.oldest...FormatVersion.newest
     /// The interval of `tick`.
     public var tickInterval: Span = .milliseconds(50)
     /// A connected peer gets a message from this node at least this often.

@@ -49,15 +49,15 @@ extension DirectJSON {
 /// Encodes and decodes one type: by its own JSON code if it has any, else by `Codable`. Keep it, as the look-up costs
 /// more than encoding a small value.
 public struct JSONCoder<Value: Codable & Sendable>: Sendable {
-    private let write: @Sendable (Value, JSON.Form) throws(JSONError) -> [UInt8]
+    private let write: @Sendable (Value) throws(JSONError) -> [UInt8]
     private let read: @Sendable ([UInt8], _ isWhole: Bool) throws(JSONError) -> Value
 
     public init() {
         if let direct = Value.self as? any DirectJSON.Type {
             self = Self.direct(direct)
         } else {
-            write = { (value: Value, form: JSON.Form) throws(JSONError) in
-                try JSON.encode(value, as: form, depth: JSON.depthMax)
+            write = { (value: Value) throws(JSONError) in
+                try JSON.encode(value, depth: JSON.depthMax)
             }
             read = { (bytes: [UInt8], isWhole: Bool) throws(JSONError) in
                 try JSON.decode(Value.self, from: bytes, isWhole: isWhole, depth: JSON.depthMax)
@@ -66,7 +66,7 @@ public struct JSONCoder<Value: Codable & Sendable>: Sendable {
     }
 
     private init(
-        write: @escaping @Sendable (Value, JSON.Form) throws(JSONError) -> [UInt8],
+        write: @escaping @Sendable (Value) throws(JSONError) -> [UInt8],
         read: @escaping @Sendable ([UInt8], Bool) throws(JSONError) -> Value
     ) {
         self.write = write
@@ -74,8 +74,8 @@ public struct JSONCoder<Value: Codable & Sendable>: Sendable {
     }
 
     /// The value as JSON, as `JSON.encode` gives it, at most `JSON.depthMax` deep.
-    public func encode(_ value: Value, as form: JSON.Form = .text) throws(JSONError) -> [UInt8] {
-        try write(value, form)
+    public func encode(_ value: Value) throws(JSONError) -> [UInt8] {
+        try write(value)
     }
 
     /// The value of the whole of some bytes, as strict as `JSON.decode`.
@@ -84,7 +84,7 @@ public struct JSONCoder<Value: Codable & Sendable>: Sendable {
     /// - Parameter type: `Value` itself.
     private static func direct<Direct: DirectJSON>(_ type: Direct.Type) -> JSONCoder {
         let coder = JSONCoder<Direct>(
-            write: { (value: Direct, form: JSON.Form) throws(JSONError) in try JSON.encode(direct: value, as: form) },
+            write: { (value: Direct) throws(JSONError) in try JSON.encode(direct: value) },
             read: { (bytes: [UInt8], isWhole: Bool) throws(JSONError) in
                 try type.decoded(from: bytes, isWhole: isWhole)
             })

@@ -17,7 +17,7 @@ public struct EntryRecord: Hashable, Sendable {
     public var reply: [UInt8]
     /// The shard's time at the decision.
     public var recordedAt: WallTime
-    /// The fields of format 2; nil in format 1, which clusters write until they are finalized.
+    /// The fields of format 2; nil in the directory's records, and in those of release 0.1.
     public var details: Details?
 
     public init(

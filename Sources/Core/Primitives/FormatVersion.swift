@@ -4,15 +4,15 @@
 /// A cluster's *floor* is the version that every member can read. Until an operator raises it, newer programs write and
 /// send what older ones read, so that a rolling upgrade can be reversed.
 public enum FormatVersion {
-    /// Release 0.1: wire version 1; a command's fingerprint is a hash of its payload's bytes.
+    /// Release 0.1. Its data is read and migrated; its nodes and clients are refused.
     public static let first: UInt32 = 1
     /// Wire version 2 and entry format 2: shards have an age, entities can send messages and set timers and effects, a
     /// fingerprint is a hash of the payload's canonical JSON, and the shard assigns the places of sessions.
     public static let second: UInt32 = 2
     /// Wire version 3, without changes for clients. Effects have a nonce, which makes their keys unique across clusters.
     public static let third: UInt32 = 3
+    /// The oldest version that this program writes and speaks: that of the release before.
+    public static let oldest: UInt32 = second
     public static let newest: UInt32 = third
 
-    /// The oldest version of a client that a cluster with this floor accepts.
-    public static func client(under floor: UInt32) -> UInt32 { min(floor, second) }
 }

@@ -30,17 +30,6 @@ public struct ClusterMap: Codable, Sendable {
     }
 }
 
-/// For clients of version 1: a client number and a session place that is later than every earlier one of this node.
-public struct OpenedSession: Codable, Sendable {
-    public var client: UInt64
-    public var opened: Int64
-
-    package init(client: UInt64, opened: Int64) {
-        self.client = client
-        self.opened = opened
-    }
-}
-
 /// Members, owners, and how far replicas are behind.
 public struct ClusterStatus: Codable, Sendable {
     public var cluster: UniqueID

@@ -79,7 +79,7 @@ public enum ClusterRequest: Hashable, Sendable {
     case status
     /// Members, kinds and owners: what a client needs to route.
     case shardMap
-    /// A session place for a client of version 1.
+    /// Only clients of release 0.1 sent it. Nodes refuse it.
     case openSession
     /// A question about one node's replica of a group.
     case replica(ReplicaInquiry)
@@ -162,7 +162,7 @@ public struct RequestFailure: Error, Hashable, Sendable {
 
     public var outcome: Outcome
     public var failure: Failure
-    /// With `.sessionExpired`: the place for the client's next session. Nil from version 1.
+    /// With `.sessionExpired`: the place for the client's next session.
     public var place: Int64?
 
     public init(_ outcome: Outcome, _ failure: Failure) {

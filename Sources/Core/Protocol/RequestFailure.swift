@@ -14,11 +14,6 @@ extension RequestFailure {
         }
     }
 
-    /// A request that an older version cannot express is refused, not shortened.
-    package static let olderVersion = RequestFailure(
-        .notCommitted, .unavailable,
-        "the node that would have to answer runs an older version of Holdfast, which does not know what is asked; nothing happened. Try again when "
-            + "every node is upgraded.", retryAfterMilliseconds: 500)
 }
 
 extension Failure.Code {

@@ -25,9 +25,6 @@ struct Call: Sendable {
     /// Attempts that were not answered in time.
     private var overdue = 0
     private var renewals = 0
-    /// An owner of version 1 has forgotten the session and cannot name the next place, so another node is asked for
-    /// one.
-    private(set) var seeksPlace = false
     /// Why the last attempt failed.
     private var lastTrouble: String?
 
@@ -64,7 +61,6 @@ struct Call: Sendable {
     mutating func attempt(_ correlation: UInt64, now: Instant) -> Request {
         self.correlation = correlation
         sentAt = now
-        if seeksPlace { return .cluster(.openSession) }
         attempts += 1
         switch request {
         case .command(var command):
@@ -84,10 +80,11 @@ struct Call: Sendable {
         case .invalid:
             // This attempt was not executed, but an earlier one may have been, or still may be.
             if mayHaveHappened, failure.saysNothingHappened { return .finish(.failed(Self.doubtful(failure))) }
-            guard failure.failure.code == .sessionExpired else { return .finish(.failed(failure)) }
+            guard failure.failure.code == .sessionExpired, let numbered, let place = failure.place else {
+                return .finish(.failed(failure))
+            }
             lastTrouble = failure.failure.message
-            return numbered.map { renewed($0, at: failure.place, now: now, jitter: &jitter) }
-                ?? .finish(.failed(failure))
+            return renewed(numbered, at: place, now: now, jitter: &jitter)
         case .notCommitted:
             // Nobody knows when the nodes will return, so the caller gets the reason at once.
             if failure.failure.code == .noMajority || failure.failure.code == .versionUnreadable {
@@ -111,10 +108,9 @@ struct Call: Sendable {
     ///
     /// The first time, the command is sent again at once. If the shard has forgotten that session too, because there
     /// are too many, the next attempt waits.
-    mutating func renewed(_ old: SessionRequest, at place: Int64?, now: Instant, jitter: inout RandomGenerator) -> Next
-    {
-        seeksPlace = place == nil
-        guard let place else { return again(suggested: nil, now: now, jitter: &jitter) }
+    private mutating func renewed(
+        _ old: SessionRequest, at place: Int64, now: Instant, jitter: inout RandomGenerator
+    ) -> Next {
         renewals += 1
         guard renewals.isMultiple(of: 2) else { return .renew(old, at: place, after: nil) }
         guard case .retry(let pause) = again(suggested: nil, now: now, jitter: &jitter) else {
@@ -162,7 +158,7 @@ struct Call: Sendable {
     }
 
     private mutating func noteUnknown() {
-        if case .command = request, !seeksPlace { mayHaveHappened = true }
+        if case .command = request { mayHaveHappened = true }
     }
 
     /// The longest pause, even if a node asks for more.

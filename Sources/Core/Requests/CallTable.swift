@@ -64,11 +64,7 @@ public struct CallTable: Sendable {
     public mutating func answered(_ correlation: UInt64, _ response: Response, now: Instant) {
         guard let position = detach(correlation) else { return }
         guard case .failed(let failure) = response else {
-            guard slots[position].call.seeksPlace, let old = slots[position].call.numbered else {
-                return finish(position, response, now)
-            }
-            return proceed(
-                position, slots[position].call.renewed(old, at: response.place, now: now, jitter: &generator), now)
+            return finish(position, response, now)
         }
         if failure.outcome != .invalid { outputs.append(.trouble(correlation: correlation)) }
         proceed(position, slots[position].call.answered(failure, now: now, jitter: &generator), now)
@@ -220,16 +216,6 @@ public struct CallTable: Sendable {
         slots[position].isFree = true
         free.append(position)
         count -= 1
-    }
-}
-
-extension Response {
-    /// The place in the answer to `openSession`.
-    fileprivate var place: Int64? {
-        guard case .document(let body) = self, let opened = try? JSON.decode(OpenedSession.self, from: body) else {
-            return nil
-        }
-        return opened.opened
     }
 }
 

@@ -16,8 +16,6 @@ final class ClusterLoop: CallCarrier {
         let address: NetworkAddress
         var connection: ClientConnection?
         var isOpen = false
-        /// The wire protocol's version.
-        var version: UInt16 = 1
         @exclusivity(unchecked) var frame = ByteWriter(reserving: 0)
         /// Frames have been queued since the last flush.
         var hasQueued = false
@@ -103,8 +101,7 @@ final class ClusterLoop: CallCarrier {
             to: line.address, hello: Hello(role: .client, identity: .client(of: map?.cluster)), loop: loop,
             settings: settings, logger: logger)
         line.connection = connection
-        connection.onOpen = { [self] welcome in
-            line.version = welcome.version
+        connection.onOpen = { [self] _ in
             line.isOpen = true
             line.isDoubtful = false
             line.backoff.reset()
@@ -138,14 +135,10 @@ final class ClusterLoop: CallCarrier {
 
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
         guard let line = choose(request, shard) else { return false }
-        guard let spoken = request.spoken(in: line.version) else {
-            loop.assumeIsolated().execute { [self] in calls.answered(correlation, .failed(.olderVersion)) }
-            return true
-        }
         // The frame and another request of the largest size would exceed the limit.
         if line.frame.count + request.bytesMax > settings.clientFrameBytesMax { close(frameOf: line) }
         line.frame.write(correlation)
-        line.frame.write(spoken)
+        line.frame.write(request)
         line.correlations.insert(correlation)
         if line.frame.count >= Self.frameBytes {
             send(frameOf: line)

@@ -142,7 +142,7 @@ package struct KindQuestions: Sendable {
     }
 
     /// Makes every replica of a shard take a checkpoint at one entry.
-    /// - Returns: its index; 0 if a member runs a version that cannot.
+    /// - Returns: its index.
     package func mark(_ shard: Int) async throws(Failure) -> LogIndex {
         let body = try await document(shard, .mark, .linearizable)
         do throws(JSONError) { return LogIndex(try JSON.decode(UInt64.self, from: body)) } catch {

@@ -168,12 +168,6 @@ extension DirectoryState {
     }
 
     func holdTimers(before moment: Int64) throws(DirectoryRefusal) -> [DirectoryEvent] {
-        guard formatFloor >= FormatVersion.second else {
-            throw DirectoryRefusal(
-                .formatHoldout,
-                "some members cannot read yet that timers are held: finish the upgrade with `holdfast cluster finalize`"
-            )
-        }
         return timersHeldBefore == moment ? [] : [.timersHeld(before: moment)]
     }
 
@@ -182,12 +176,6 @@ extension DirectoryState {
 
     func pauseEffects(_ handler: String) throws(DirectoryRefusal) -> [DirectoryEvent] {
         guard !pausedEffects.contains(handler) else { return [] }
-        guard formatFloor >= FormatVersion.second else {
-            throw DirectoryRefusal(
-                .formatHoldout,
-                "some members cannot read yet that a handler is paused: finish the upgrade with `holdfast cluster finalize`"
-            )
-        }
         guard (1...64).contains(handler.utf8.count) else {
             throw DirectoryRefusal(.malformedName, "the name of an effect's handler has 1 to 64 bytes")
         }

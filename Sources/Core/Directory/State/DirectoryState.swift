@@ -114,7 +114,7 @@ extension DirectoryState {
 
 // MARK: - As JSON
 
-/// As stored in checkpoints. Below the second format the floor is omitted, so that older programs can read the text.
+/// As stored in checkpoints. Those of release 0.1 have no floor.
 extension DirectoryState {
     private enum CodingKeys: String, CodingKey {
         case cluster, members, kinds, shards, directoryVoters, nextNode, nextGroup, formatFloor, pausedEffects,

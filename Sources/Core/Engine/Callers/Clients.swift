@@ -12,19 +12,15 @@ public struct ClientID: RawRepresentable, Hashable, Sendable {
 struct Clients {
     /// The names in their certificates.
     private var names: [ClientID: String] = [:]
-    /// Those that speak version 1 of the wire protocol.
-    private var old: Set<ClientID> = []
     private var answers: [ClientID: ClientAnswers] = [:]
     /// Clients with answers, in the order of their first ones.
     private var order: [ClientID] = []
 
-    mutating func connected(_ client: ClientID, version: UInt16, name: String?) {
-        if version < 2 { old.insert(client) }
+    mutating func connected(_ client: ClientID, name: String?) {
         names[client] = name
     }
 
     mutating func disconnected(_ client: ClientID) {
-        old.remove(client)
         names[client] = nil
         answers[client] = nil
         order.removeAll { $0 == client }
@@ -37,7 +33,7 @@ struct Clients {
     ) {
         // One lookup only, as this runs for every answer.
         let isFirst = answers[client, default: ClientAnswers()].write(
-            correlation, old.contains(client) ? response.spoken(in: 1) : response,
+            correlation, response,
             frameBytesMax: settings.frameBytesMax, bytesMax: settings.clientAnswerBytesMax)
         if isFirst { order.append(client) }
     }

@@ -7,7 +7,6 @@ internal import HoldfastShards
 extension Engine {
     func erase(_ entity: [UInt8], _ traces: [UInt8], _ pending: Pending, _ replica: Replica) {
         guard !isHeld(replica) else { return enqueue(pending, in: replica) }
-        guard formatFloor >= FormatVersion.second else { return respond(to: pending.origin, .failed(.olderVersion)) }
         guard !disk.isImpaired else {
             return respond(to: pending.origin, .failed(disk.isFull ? .diskFull : .diskStuck))
         }

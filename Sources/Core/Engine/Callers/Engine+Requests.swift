@@ -143,7 +143,7 @@ extension Engine {
     /// Room is made when entries are applied, and if every request is refused there are none. So append one.
     private func makeRoom(in replica: Replica) {
         guard !disk.isImpaired,
-            let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt(), floor: formatFloor)
+            let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt())
         else { return }
         guard case .appended = replica.raft.propose(.record, payload, into: &replica.outputs) else { return }
         touch(replica)
@@ -195,9 +195,9 @@ extension Engine {
 
     private func read(_ query: EntityQuery, on view: StateView, in replica: Replica) -> Reading {
         query.name.isEmpty
-            ? replica.shard!.askState(entity: query.entity, on: view, floor: formatFloor)
+            ? replica.shard!.askState(entity: query.entity, on: view)
             : replica.shard!.ask(
-                entity: query.entity, query: query.name, payload: query.payload, on: view, floor: formatFloor)
+                entity: query.entity, query: query.name, payload: query.payload, on: view)
     }
 
     private func askLocally(_ pending: Pending, _ replica: Replica) {

@@ -109,9 +109,6 @@ extension Engine {
     }
 
     func forward(_ pending: Pending, to target: NodeID, of group: GroupID) {
-        guard pending.request.spoken(in: peers[target]?.version ?? 1) != nil else {
-            return respond(to: pending.origin, .failed(.olderVersion))
-        }
         guard forwarded.hasRoom(for: pending.origin, at: target, settings) else {
             return respond(to: pending.origin, .failed(.overloaded))
         }
@@ -120,10 +117,7 @@ extension Engine {
             Forwarded(
                 origin: pending.origin, to: target, group: group, request: pending.request, hops: pending.hops,
                 arrived: pending.arrived))
-        // Requests that the peer's version does not know were refused above.
-        if let request = crashGuard.marked(pending.request, now: now).spoken(in: peers[target]?.version ?? 1) {
-            post(.forward(id: id, hops: pending.hops + 1, request), to: target)
-        }
+        post(.forward(id: id, hops: pending.hops + 1, crashGuard.marked(pending.request, now: now)), to: target)
     }
 
     private func target(for group: GroupID) -> NodeID? {

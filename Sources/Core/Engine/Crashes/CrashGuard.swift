@@ -282,11 +282,9 @@ final class CrashGuard {
         }
     }
 
-    /// A node of release 0.1 never says what its last process was executing.
-    func cannotSay(_ peer: NodeID) { lost.remove(peer) }
 }
 
-/// What nodes tell each other about executions that crash processes; since version 2 of the wire protocol.
+/// What nodes tell each other about executions that crash processes.
 enum PeerWord: Hashable {
     /// This process is new, and its predecessor was executing this when it ended.
     case started(last: Execution?)

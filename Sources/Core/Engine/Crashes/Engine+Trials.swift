@@ -107,12 +107,7 @@ extension Engine {
     }
 
     func tell(_ word: PeerWord) {
-        for peer in peers.order { tell(word, to: peer) }
-    }
-
-    func tell(_ word: PeerWord, to peer: NodeID) {
-        guard peers[peer]?.version ?? 1 >= 2 else { return }
-        post(.word(word), to: peer)
+        for peer in peers.order { post(.word(word), to: peer) }
     }
 
     func heard(_ word: PeerWord, from peer: NodeID) {

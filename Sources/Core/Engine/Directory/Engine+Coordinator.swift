@@ -16,6 +16,7 @@ extension Engine {
             coordinator.lastFullReport = now
             coordinatorChanged()
             repeatKinds()
+            migrateFormat()
         }
         var news: [GroupStanding] = []
         for replica in replicas where replica.servingTerm != nil {

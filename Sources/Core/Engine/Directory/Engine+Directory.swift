@@ -13,7 +13,8 @@ extension Engine {
             // A node that is not in the directory it knows has an old directory, and may not know any kinds.
             let isMember = directory?.member(node) != nil
             respond(to: pending.origin, isMember ? .document(clusterMap()) : .failed(.joining))
-        case .openSession: respond(to: pending.origin, .document(openSession()))
+        case .openSession:
+            respond(to: pending.origin, .failed(RequestFailure(.invalid, .malformed, "sessions need not be opened")))
         case .replica(let inquiry): dispatch(pending, inquiry)
         case .status, .directory:
             guard let replica = directoryReplica else { return respond(to: pending.origin, .failed(.noOwner)) }
@@ -77,7 +78,9 @@ extension Engine {
     /// A format is finalized only when every member is up and can read it: a committed entry that a member cannot read
     /// ends that member.
     private func checkReaders(of command: DirectoryCommand, _ directory: DirectoryState) throws(DirectoryRefusal) {
-        guard case .finalizeFormat(let floor) = command, floor > directory.formatFloor else { return }
+        guard case .finalizeFormat(let floor) = command, floor > max(directory.formatFloor, FormatVersion.oldest) else {
+            return
+        }
         var holdouts: [String] = []
         for member in directory.members where member.id != node && member.status != .removed {
             guard let link = peers[member.id], link.isConnected, !link.isSuspected else {
@@ -91,6 +94,14 @@ extension Engine {
             .formatHoldout,
             "format \(floor) cannot be finalized: \(holdouts.joined(separator: ", ")). Upgrade what is older, and start or remove what is away"
         )
+    }
+
+    /// Raises the floor of a cluster that still has the format of release 0.1, which this program does not write. Members
+    /// that run release 0.2 then write the newer format too.
+    func migrateFormat() {
+        guard let directory, directory.isFounded, directory.formatFloor < FormatVersion.oldest else { return }
+        let command = encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.oldest))
+        dispatch(Pending(request: .cluster(.directory(command)), origin: .none, hops: 0, arrived: now))
     }
 
     // MARK: Documents
@@ -108,11 +119,6 @@ extension Engine {
                 cluster: cluster, node: node, directoryIndex: replica?.applied.rawValue ?? 0,
                 members: directory.members, kinds: directory.kinds, owners: owners,
                 pausedEffects: directory.pausedEffects))
-    }
-
-    private func openSession() -> [UInt8] {
-        lastOpened = max(lastOpened + 1, wall.milliseconds)
-        return encode(OpenedSession(client: generator.next(), opened: lastOpened))
     }
 
     private func encode(_ value: some Encodable) -> [UInt8] {

@@ -7,13 +7,12 @@ internal import HoldfastShards
 /// Which node runs which kinds. Nodes tell each other; the directory does not store it, as it changes with each
 /// process.
 extension Engine {
-    /// As far as this node has heard. Nodes with older programs do not report kinds, and are assumed to run all.
+    /// As far as this node has heard. A node that has not reported its kinds yet is assumed to run all.
     func runs(_ kind: String, on peer: NodeID) -> Bool {
         peer == node ? runtimes[kind] != nil : peers[peer]?.kinds?.contains(kind) ?? true
     }
 
     func tellKinds(to peer: NodeID) {
-        guard let link = peers[peer], link.isConnected, link.version >= 2 else { return }
         post(.kinds(ownKinds), to: peer)
     }
 

@@ -15,8 +15,7 @@ extension Engine {
         let isOwn = replica.shard?.version == replica.shard?.runtime.version
         if isOwn, replica.activated == nil { return true }
         if replica.isAbsent { return false }
-        // Earlier formats do not record versions.
-        guard replica.shard != nil, formatFloor >= FormatVersion.second, !settings.broken.contains(.serveAnyVersion)
+        guard replica.shard != nil, !settings.broken.contains(.serveAnyVersion)
         else { return true }
         return isOwn && version(activatedIn: replica) == replica.shard!.version
     }
@@ -53,7 +52,7 @@ extension Engine {
     func mayServe(_ replica: Replica, on peer: NodeID) -> Bool {
         guard replica.shard != nil else { return true }
         guard runs(replica.kind, on: peer) else { return false }
-        guard formatFloor >= FormatVersion.second, !settings.broken.contains(.serveAnyVersion) else { return true }
+        guard !settings.broken.contains(.serveAnyVersion) else { return true }
         let served = version(activatedIn: replica)
         guard let version = version(of: replica.kind, on: peer), version >= served else { return false }
         return version == served || isRunByMajority(version, replica)
@@ -66,7 +65,6 @@ extension Engine {
         // Read as in `mayServe`.
         let (served, own) = (replica.shard!.version, replica.shard!.runtime.version)
         if replica.isAbsent { return handOver(replica, isForVersion: true) }
-        guard formatFloor >= FormatVersion.second else { return }
         if mayServe(replica) {
             if !replica.hasBegunWork { beginWork(of: replica) }
         } else if served < own, isRunByMajority(own, replica) {
@@ -99,7 +97,6 @@ extension Engine {
     /// hands the shard over.
     func activate(_ version: UInt32, isDryRun: Bool, _ pending: Pending, _ replica: Replica) {
         guard !isHeld(replica) else { return enqueue(pending, in: replica) }
-        guard formatFloor >= FormatVersion.second else { return respond(to: pending.origin, .failed(.olderVersion)) }
         let (shard, served) = (shardName(of: replica), self.version(activatedIn: replica))
         guard version >= served else {
             return respond(to: pending.origin, .failed(.versionGoesBack(shard, to: version, from: served)))
@@ -146,7 +143,7 @@ extension Engine {
 
     // MARK: What nodes tell each other
 
-    /// `order` and `order:3`: a node that does not know about versions takes the second for another kind.
+    /// Each kind by its name, and once more as `order:3` if its version is above 1.
     var ownKinds: [String] {
         runtimes.values.flatMap { $0.version == 1 ? [$0.name] : [$0.name, "\($0.name):\($0.version)"] }.sorted()
     }

@@ -13,7 +13,7 @@ internal import HoldfastShards
 extension Engine {
     /// This node has begun to serve the shard. What it notes is logged before any decision of this term.
     func beginWork(of replica: Replica) {
-        guard replica.shard != nil, formatFloor >= FormatVersion.second, mayServe(replica) else { return }
+        guard replica.shard != nil, mayServe(replica) else { return }
         replica.hasBegunWork = true
         replica.shard!.beginWork(
             lineage: cluster.high ^ cluster.low | 1, effectsFrom: now + settings.effectPauseAtTakeover)

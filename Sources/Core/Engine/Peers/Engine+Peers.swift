@@ -48,7 +48,6 @@ extension Engine {
         if isOther { peers[peer]!.kinds = nil }
         tellKinds(to: peer)
         if isOther { loseForwarded(to: peer) }
-        if version < 2 { crashGuard.cannotSay(peer) }
         crashGuard.reached(peer, start: peers[peer]!.startCounter)
         for replica in replicas {
             // A restarted process does not lead what its predecessor led.
@@ -58,7 +57,7 @@ extension Engine {
             step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
             tellCheckpoint(of: replica)
         }
-        for word in crashGuard.introduction(now: now) { tell(word, to: peer) }
+        for word in crashGuard.introduction(now: now) { post(.word(word), to: peer) }
         coordinatorChanged()
     }
 
@@ -151,11 +150,9 @@ extension Engine {
 
     // MARK: Clients
 
-    /// - Parameters:
-    ///   - version: the highest wire protocol version of the client.
-    ///   - name: the name in its certificate; nil without one.
-    public func clientConnected(_ client: ClientID, version: UInt16, name: String? = nil) {
-        clients.connected(client, version: version, name: name)
+    /// - Parameter name: the name in its certificate; nil without one.
+    public func clientConnected(_ client: ClientID, name: String? = nil) {
+        clients.connected(client, name: name)
     }
 
     /// A client is gone. Its proposed commands go on without an answer.

@@ -21,14 +21,13 @@ enum PeerMessage {
     /// The newest checkpoint of a group that is durable on the sender. Entries are trimmed only behind one that a
     /// majority has.
     case checkpointHeld(GroupID, index: LogIndex)
-    /// The kinds that the sender's program runs, and `kind:version` of those above version 1. Only to nodes that speak
-    /// version 2.
+    /// The kinds that the sender's program runs, and `kind:version` of those above version 1.
     case kinds([String])
-    /// What the sender's wall clock says. Only to nodes that speak version 2.
+    /// What the sender's wall clock says.
     case clock(WallTime)
     /// The coordinator's order to the leader of a group.
     case order(GroupOrder)
-    /// About executions that crash processes. Only to nodes that speak version 2.
+    /// About executions that crash processes.
     case word(PeerWord)
 }
 

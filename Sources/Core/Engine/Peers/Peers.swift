@@ -27,8 +27,8 @@ struct Peers {
 final class PeerLink {
     var isConnected = false
     var startCounter: UInt64 = 0
-    /// The wire protocol's version; 1 until a stream is up.
-    var version: UInt16 = 1
+    /// The wire protocol's version; the oldest until a stream is up.
+    var version = UInt16(FormatVersion.oldest)
     /// The kinds that its program runs; nil until reported.
     var kinds: Set<String>?
     /// Code versions above 1, by kind.

@@ -37,7 +37,7 @@ struct ComparedStates {
 /// reads do the work.
 extension Engine {
     func compareStates() {
-        guard formatFloor >= FormatVersion.second, !isStopping, !disk.isImpaired else { return }
+        guard !isStopping, !disk.isImpaired else { return }
         if let replica = replicas.first(where: { $0.comparison != nil }) { return compare(replica) }
         for replica in replicas where isComparisonDue(replica) {
             guard let index = appendMark(to: replica) else { continue }
@@ -71,10 +71,6 @@ extension Engine {
     /// For a tool that compares the replicas from outside.
     func mark(_ pending: Pending, _ replica: Replica) {
         guard !isHeld(replica) else { return enqueue(pending, in: replica) }
-        // Earlier formats have no such entry.
-        guard formatFloor >= FormatVersion.second else {
-            return hold(.document([UInt8(ascii: "0")]), after: replica.applied, for: pending, in: replica)
-        }
         guard !disk.isImpaired, let index = appendMark(to: replica) else {
             return respond(to: pending.origin, .failed(.moving))
         }

@@ -29,7 +29,7 @@ extension Engine {
     private static let renewedEventsPerTick = 500
 
     func renewStates() {
-        guard formatFloor >= FormatVersion.second, !isStopping, !disk.isImpaired else { return }
+        guard !isStopping, !disk.isImpaired else { return }
         // What exceeded the last allowance is deducted from this one.
         renewalRoom = admission.count > 0 ? min(renewalRoom, 0) + Self.renewedEventsPerTick : .max
         guard let replica = replicas.first(where: { $0.renewal != nil }) ?? replicas.first(where: isRenewalDue) else {

@@ -36,9 +36,8 @@ let textValueTypes: [ObjectIdentifier] = {
 extension JSON {
     /// How values with a text form are written. Both forms are read.
     ///
-    /// Programs of release 0.1 read only the `Codable` form. So it is written wherever they may read it: in shards
-    /// whose log has no entry of format 2, and in commands and queries of Swift clients. A state with a code version
-    /// always uses the text form, so that replicas can be compared by bytes.
+    /// Nodes write the text form. Swift clients send the `Codable` form, as in every release: a command that is retried
+    /// under its request id after an upgrade of the client must have the same fingerprint.
     public enum Form: Sendable {
         /// `"2026-03-01T12:00:00.000Z"`
         case text

@@ -8,7 +8,6 @@ extension ByteWriter {
     public mutating func write(_ request: Request) {
         switch request {
         case .command(let command):
-            // Requests 9 and 11 exist since version 2; `spoken(in:)` keeps them from older sides.
             write(UInt8(command.caller != nil ? 11 : command.expectedRevision == nil ? 1 : 9))
             writeShort(command.kind)
             writeShort(command.entity)
@@ -90,7 +89,6 @@ extension ByteWriter {
             writeLong(refusal.json)
             writeLong(Array(refusal.message.utf8))
         case .failed(let failure):
-            // Answer 6 exists since version 2, like request 8.
             write(UInt8(failure.place == nil ? 4 : 6))
             write(failure.outcome.rawValue)
             writeShort(failure.failure.code.rawValue)
@@ -230,36 +228,5 @@ extension ByteReader {
 
     private mutating func readText() throws(MalformedBytes) -> String {
         String(decoding: try readLong(limit: Self.fieldBytesMax), as: UTF8.self)
-    }
-}
-
-extension Response {
-    /// The answer for a connection that uses this version of the protocol.
-    package func spoken(in version: UInt16) -> Response {
-        guard version < 2, case .failed(var failure) = self, failure.place != nil else { return self }
-        failure.place = nil
-        return .failed(failure)
-    }
-}
-
-extension Request {
-    /// The request for a connection that uses this version of the protocol; nil if the version cannot express it.
-    public func spoken(in version: UInt16) -> Request? {
-        guard version < 2 else { return self }
-        switch self {
-        case .command(var command):
-            command.caller = nil
-            return command.expectedRevision == nil ? .command(command) : nil
-        case .query(var query):
-            query.attempt = .first
-            return .query(query)
-        case .shard: return nil
-        case .cluster(.replica(let inquiry)):
-            return switch inquiry.question {
-            case .remake, .states: nil
-            default: self
-            }
-        case .history, .cluster: return self
-        }
     }
 }

@@ -49,7 +49,7 @@ public struct ShardCheckpoint: Sendable {
 public struct EntityRow: Sendable {
     public var entity: [UInt8]
     var content: Content
-    /// The code version of a state that is not encoded yet; nil while older programs may read the row.
+    /// The code version of a state that is not encoded yet; nil if it dates from release 0.1, which recorded none.
     var version: UInt32?
 
     enum Content: Sendable {
@@ -99,7 +99,7 @@ public struct EntityRow: Sendable {
 
     private func stored(_ value: any EntityValue, revision: UInt64, unapplied: [UInt8]?) -> StoredState {
         do throws(Unreadable) {
-            let state = try value.encoded(as: version == nil ? .codable : .text)
+            let state = try value.encoded()
             return StoredState(revision: revision, state: state, version: version, unapplied: unapplied)
         } catch {
             return StoredState(

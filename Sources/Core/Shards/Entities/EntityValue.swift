@@ -4,22 +4,12 @@ import HoldfastPrimitives
 
 /// A type-erased, immutable state of an entity: commits, roll-backs and checkpoints only pass references.
 protocol EntityValue: AnyObject, Sendable {
-    func decide(command name: String, payload: [UInt8], in context: Context, as form: JSON.Form) -> Decided
-    func answer(query name: String, payload: [UInt8], as form: JSON.Form) throws(Failure) -> [UInt8]
+    func decide(command name: String, payload: [UInt8], in context: Context) -> Decided
+    func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8]
     /// The state after `run`, and the number of its events.
     func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int)
     /// The state as JSON.
-    func encoded(as form: JSON.Form) throws(Unreadable) -> [UInt8]
-}
-
-extension EntityValue {
-    func encoded() throws(Unreadable) -> [UInt8] { try encoded(as: .text) }
-}
-
-extension JSON.Form {
-    /// The form that every member can read.
-    /// - Parameter floor: the cluster's format floor.
-    init(floor: UInt32) { self = floor >= FormatVersion.second ? .text : .codable }
+    func encoded() throws(Unreadable) -> [UInt8]
 }
 
 /// An entity's decision about a command.

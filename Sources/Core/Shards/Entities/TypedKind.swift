@@ -5,9 +5,9 @@ import HoldfastPrimitives
 /// A kind's commands and queries by stable name. One for each kind and process, shared by all its values.
 final class TypedKind<E: Entity>: Sendable {
     typealias Decide =
-        @Sendable (_ payload: [UInt8], _ entity: E, _ context: Context, _ form: JSON.Form) throws(Failure) ->
+        @Sendable (_ payload: [UInt8], _ entity: E, _ context: Context) throws(Failure) ->
         TypedDecision<E>
-    typealias Answer = @Sendable (_ payload: [UInt8], _ entity: E, _ form: JSON.Form) throws(Failure) -> [UInt8]
+    typealias Answer = @Sendable (_ payload: [UInt8], _ entity: E) throws(Failure) -> [UInt8]
 
     /// Indexes into `decisions`. The dictionary's value is not generic, as look-ups in such a dictionary are slower.
     let commands: [String: Int]
@@ -45,30 +45,31 @@ final class TypedKind<E: Entity>: Sendable {
 
     private static func decide<C: Command<E>>(_: C.Type, named name: String) -> Decide {
         let (commands, replies) = (JSONCoder<C>(), JSONCoder<C.Reply>())
-        return { (payload: [UInt8], entity: E, context: Context, form: JSON.Form) throws(Failure) in
+        return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
             let command = try read(commands, named: name, from: payload, isWhole: !C.ignoresUnknownMembers)
             let decision: Decision<E.Event, C.Reply>
             do throws(C.Refusal) {
                 decision = try command.decide(entity, in: context)
             } catch {
                 return .refused(
-                    json: try write(error, JSONCoder(), as: "the refusal of \(name)", in: form),
+                    json: try write(error, JSONCoder(), as: "the refusal of \(name)"),
                     message: String(describing: error))
             }
             if let problem = decision.problem {
-                throw Failure(.unstorable, "what \(name) has follow cannot be recorded: \(problem.message)")
+                throw Failure(
+                    .unstorable, "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
             }
             return .decided(
-                decision.events, reply: try write(decision.reply, replies, as: "the reply of \(name)", in: form),
+                decision.events, reply: try write(decision.reply, replies, as: "the reply of \(name)"),
                 decision.actions)
         }
     }
 
     private static func answer<Q: Query<E>>(_: Q.Type, named name: String) -> Answer {
         let (queries, replies) = (JSONCoder<Q>(), JSONCoder<Q.Reply>())
-        return { (payload: [UInt8], entity: E, form: JSON.Form) throws(Failure) in
+        return { (payload: [UInt8], entity: E) throws(Failure) in
             let query = try ask(queries, named: name, from: payload)
-            return try write(query.answer(entity), replies, as: "the reply of \(name)", in: form)
+            return try write(query.answer(entity), replies, as: "the reply of \(name)")
         }
     }
 }
@@ -111,9 +112,9 @@ private func ask<Message>(
 
 /// Encodes what the entity's code returned. `what` is evaluated only for an error.
 func write<Value>(
-    _ value: Value, _ coder: JSONCoder<Value>, as what: @autoclosure () -> String, in form: JSON.Form = .text
+    _ value: Value, _ coder: JSONCoder<Value>, as what: @autoclosure () -> String
 ) throws(Failure) -> [UInt8] {
-    try bounded(as: what()) { () throws(JSONError) in try coder.encode(value, as: form) }
+    try bounded(as: what()) { () throws(JSONError) in try coder.encode(value) }
 }
 
 /// Encodes an entry's actions.

@@ -12,16 +12,16 @@ final class TypedValue<E: Entity>: EntityValue {
         self.kind = kind
     }
 
-    func decide(command name: String, payload: [UInt8], in context: Context, as form: JSON.Form) -> Decided {
+    func decide(command name: String, payload: [UInt8], in context: Context) -> Decided {
         guard let place = kind.commands[name] else { return .failed(kind.unknownCommand(name)) }
         do throws(Failure) {
-            switch try kind.decisions[place](payload, entity, context, form) {
+            switch try kind.decisions[place](payload, entity, context) {
             case .refused(let json, let message):
                 return .unchanged(Outcome(json: json, refusalMessage: message), [])
             case .decided(let events, let reply, let actions):
                 return events.isEmpty
                     ? .unchanged(Outcome(json: reply), actions)
-                    : try record(events, reply: reply, actions, of: name, as: form)
+                    : try record(events, reply: reply, actions, of: name)
             }
         } catch {
             return .failed(error)
@@ -30,10 +30,10 @@ final class TypedValue<E: Entity>: EntityValue {
 
     /// Applies events after a round trip through JSON. So the leader's state is the one that a replay gives, and an
     /// event that cannot be read back never gets into the journal.
-    private func record(_ events: [E.Event], reply: [UInt8], _ actions: [Action], of name: String, as form: JSON.Form)
+    private func record(_ events: [E.Event], reply: [UInt8], _ actions: [Action], of name: String)
         throws(Failure) -> Decided
     {
-        let bytes = try encode(events, of: name, as: form)
+        let bytes = try encode(events, of: name)
         let (next, count): (value: any EntityValue, count: Int)
         do throws(Unreadable) {
             (next, count) = try applying(EventRun(bytes, of: E.version))
@@ -61,19 +61,19 @@ final class TypedValue<E: Entity>: EntityValue {
         }
     }
 
-    func answer(query name: String, payload: [UInt8], as form: JSON.Form) throws(Failure) -> [UInt8] {
+    func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8] {
         guard let answer = kind.queries[name] else { throw kind.unknownQuery(name) }
-        return try answer(payload, entity, form)
+        return try answer(payload, entity)
     }
 
     /// One event is the rule, and is faster to encode without the array.
-    private func encode(_ events: [E.Event], of name: String, as form: JSON.Form) throws(Failure) -> [UInt8] {
-        let first = EventArray.array(of: try write(events[0], kind.events, as: "an event of \(name)", in: form))
+    private func encode(_ events: [E.Event], of name: String) throws(Failure) -> [UInt8] {
+        let first = EventArray.array(of: try write(events[0], kind.events, as: "an event of \(name)"))
         if events.count == 1, first.count <= Limits.payloadBytesMax { return first }
         var arrays = [first]
         var size = first.count
         for event in events.dropFirst() {
-            arrays.append(EventArray.array(of: try write(event, kind.events, as: "an event of \(name)", in: form)))
+            arrays.append(EventArray.array(of: try write(event, kind.events, as: "an event of \(name)")))
             size += arrays[arrays.count - 1].count
             if size > Limits.payloadBytesMax { break }
         }
@@ -104,9 +104,9 @@ final class TypedValue<E: Entity>: EntityValue {
         return (TypedValue(entity, of: kind), count)
     }
 
-    func encoded(as form: JSON.Form) throws(Unreadable) -> [UInt8] {
+    func encoded() throws(Unreadable) -> [UInt8] {
         do throws(JSONError) {
-            return try kind.states.encode(entity, as: form)
+            return try kind.states.encode(entity)
         } catch {
             throw Unreadable(reason: "\(error)")
         }

@@ -14,8 +14,7 @@ struct Proposal: Sendable {
     var fingerprint: UInt64
     var outcome: Outcome
     var recordedAt: WallTime
-    /// Nil for a record of format 1.
-    var age: ShardAge?
+    var age: ShardAge
     var actions: [Action] = []
 }
 

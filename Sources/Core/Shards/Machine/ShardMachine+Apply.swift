@@ -64,7 +64,7 @@ extension ShardMachine {
             index: logged.index, term: logged.term, revision: record.proposal.revision,
             fingerprint: record.proposal.fingerprint, outcome: record.proposal.outcome)
         follow(record.proposal.age, record.proposal.recordedAt)
-        if record.proposal.age != nil { follow(version: runtime.version) }
+        follow(version: runtime.version)
         if !record.proposal.actions.isEmpty {
             noteApplied(record.proposal.actions, of: id)
             perform(record.proposal.actions, of: id, at: record.proposal.recordedAt)

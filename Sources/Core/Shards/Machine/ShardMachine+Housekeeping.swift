@@ -7,8 +7,8 @@ extension ShardMachine {
     ///
     /// Without it, a shard that refuses all commands for lack of room would never append the entry that makes room.
     /// - Returns: the payload of an entry of type `.record`, to be appended unchanged.
-    public mutating func agingRecord(wall: WallTime, at instant: Instant, salt: UniqueID, floor: UInt32) -> [UInt8]? {
-        guard floor >= FormatVersion.second, keys.count >= settings.keysMax,
+    public mutating func agingRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8]? {
+        guard keys.count >= settings.keysMax,
             keys.timeUntilRoom(at: clock.reading) == .zero,
             agedFor != keys.forgottenThrough
         else { return nil }

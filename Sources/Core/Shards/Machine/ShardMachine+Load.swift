@@ -191,7 +191,7 @@ extension ShardMachine {
         if stored.isQuarantined, stored.state == StoredState.lost {
             return .unreadable(stored, reason: "its state was never encoded")
         }
-        // A state without a version may be of any code. While older programs may be members, it is used as they use it.
+        // A state without a version may be of any code. It is trusted until the shard has an entry of format 2.
         let isOwn =
             stored.version == runtime.version || (stored.version == nil && (runtime.isSteady || clock.age == nil))
         do throws(Unreadable) {

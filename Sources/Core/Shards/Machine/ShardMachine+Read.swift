@@ -6,9 +6,8 @@ extension ShardMachine {
     /// Answers a query.
     ///
     /// With `.newest`, call it only where `submit` may be called.
-    /// - Parameter floor: the cluster's format floor.
     public mutating func ask(
-        entity: [UInt8], query: String, payload: [UInt8], on view: StateView, floor: UInt32 = FormatVersion.newest
+        entity: [UInt8], query: String, payload: [UInt8], on view: StateView
     ) -> Reading {
         guard Limits.nameBytes.contains(query.utf8.count) else {
             return .reject(Failure(.unknownQuery, "\(runtime.name) has no query of that name"))
@@ -19,7 +18,7 @@ extension ShardMachine {
                     .tooLarge, "\(query) has \(payload.count) bytes; at most \(Limits.payloadBytesMax) fit"))
         }
         return read(entity, on: view) { (value) throws(Failure) in
-            try value.answer(query: query, payload: payload, as: JSON.Form(floor: floor))
+            try value.answer(query: query, payload: payload)
         }
     }
 
@@ -47,16 +46,15 @@ extension ShardMachine {
         if query.isEmpty {
             _ = try? value.encoded()
         } else {
-            _ = try? value.answer(query: query, payload: payload, as: .text)
+            _ = try? value.answer(query: query, payload: payload)
         }
     }
 
     /// Like `ask`; the answer is the entity's whole state.
-    public mutating func askState(entity: [UInt8], on view: StateView, floor: UInt32 = FormatVersion.newest) -> Reading
-    {
+    public mutating func askState(entity: [UInt8], on view: StateView) -> Reading {
         read(entity, on: view) { (value) throws(Failure) in
             do throws(Unreadable) {
-                return try value.encoded(as: JSON.Form(floor: floor))
+                return try value.encoded()
             } catch {
                 throw Failure(.unstorable, "the entity's state has no JSON: \(error.reason)")
             }
@@ -71,13 +69,13 @@ extension ShardMachine {
             guard let position = entities.position(of: entity) else {
                 try EntityID.validate(entity)
                 // A read creates no slot for an entity that does not exist.
-                guard writtenCheckpoint == .zero else { return needsState(of: entity) }
+                guard writtenCheckpoint == .zero else { return .needs(load(of: entity)) }
                 return .answer(
                     ReadAnswer(json: try answer(runtime.initial), revision: graveyard.origin(of: entity)),
                     after: applied)
             }
             switch entities.slots[position].standing(on: view) {
-            case .notLoaded: return needsState(of: entity)
+            case .notLoaded: return .needs(load(of: entity))
             case .quarantined(let reason): throw Self.quarantined(entity, reason)
             case .ready(let value, let revision):
                 entities.settle(position)
@@ -90,7 +88,4 @@ extension ShardMachine {
         }
     }
 
-    private func needsState(of entity: [UInt8]) -> Reading {
-        .needs(load(of: entity))
-    }
 }

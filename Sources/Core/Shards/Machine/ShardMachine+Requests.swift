@@ -12,12 +12,12 @@ extension ShardMachine {
     }
 
     mutating func earlierAttempt(
-        of command: CommandRequest, _ fingerprint: CommandFingerprint, wall: WallTime, floor: UInt32
+        of command: CommandRequest, _ fingerprint: CommandFingerprint
     ) throws(Failure) -> Earlier {
         switch command.request {
         case nil: .none
         case .session(let request):
-            try earlierAttempt(of: request, fingerprint, mayBegin: mayBegin(request.opened, wall: wall, floor: floor))
+            try earlierAttempt(of: request, fingerprint, mayBegin: mayBegin(request.opened))
         case .key(let key): try earlierAttempt(of: KeyTable.Key(entity: command.entity, key: key), fingerprint)
         }
     }
@@ -29,16 +29,10 @@ extension ShardMachine {
     ///
     /// Otherwise a session at an arbitrary high place would, once forgotten, make all clients below it look forgotten.
     @inline(__always)
-    private func mayBegin(_ place: Int64, wall: WallTime, floor: UInt32) -> Bool {
+    private func mayBegin(_ place: Int64) -> Bool {
         guard place > sessions.forgottenOpened || settings.broken.contains(.executeExpiredSession) else { return false }
-        if place <= sessions.nextPlace || settings.broken.contains(.takeAnyPlace) { return true }
-        // Clients of version 1 use their clock as the place.
-        let (latest, isPastEnd) = wall.milliseconds.addingReportingOverflow(Self.clockLeadMax)
-        return floor < FormatVersion.second && !isPastEnd && place <= latest
+        return place <= sessions.nextPlace || settings.broken.contains(.takeAnyPlace)
     }
-
-    /// How far a client's clock may be ahead of the owner's: a day.
-    private static let clockLeadMax: Int64 = 86_400_000
 
     private mutating func earlierAttempt(
         of request: SessionRequest, _ fingerprint: CommandFingerprint, mayBegin: Bool

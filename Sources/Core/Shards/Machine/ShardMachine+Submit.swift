@@ -20,17 +20,12 @@ extension ShardMachine {
         floor: UInt32 = FormatVersion.newest
     ) -> Submission {
         clock.read(at: instant, wall: wall)
-        let details =
-            floor >= FormatVersion.second
-            ? EntryRecord.Details(age: clock.reading, version: runtime.version, salt: salt) : nil
-        // Below that format floor the owner's clock is recorded unchanged, as older programs do.
-        let wall = details == nil ? wall : clock.time
         do throws(Failure) {
             let known = entities.position(of: command.entity)
             try check(command, isKnown: known != nil)
-            let fingerprint = CommandFingerprint(command, floor: floor)
+            let fingerprint = CommandFingerprint(command)
             try checkWork(of: command)
-            let earlier = try earlierAttempt(of: command, fingerprint, wall: wall, floor: floor)
+            let earlier = try earlierAttempt(of: command, fingerprint)
             if case .answered(let submission) = earlier { return submission }
             try checkDoubts(of: command.entity)
             var load = load(of: command.entity, wantsState: false)
@@ -52,7 +47,7 @@ extension ShardMachine {
                     return .mustBeTried
                 }
                 return try decide(
-                    command, fingerprint, at: position, value: value, revision: revision, wall: wall, details, trial,
+                    command, fingerprint, at: position, value: value, revision: revision, salt: salt, trial,
                     floor: floor)
             }
         } catch {
@@ -62,17 +57,19 @@ extension ShardMachine {
 
     private mutating func decide(
         _ command: CommandRequest, _ fingerprint: CommandFingerprint, at position: Int, value: any EntityValue,
-        revision: UInt64, wall: WallTime, _ details: EntryRecord.Details?, _ trial: Trial, floor: UInt32
+        revision: UInt64, salt: UniqueID, _ trial: Trial, floor: UInt32
     ) throws(Failure) -> Submission {
+        let wall = clock.time
+        let details = EntryRecord.Details(age: clock.reading, version: runtime.version, salt: salt)
         var record = EntryRecord(
             entity: command.entity, firstRevision: revision + 1, events: RecordedOutcome.noEvents,
             request: command.request, fingerprint: fingerprint.recorded, reply: [], recordedAt: wall, details: details)
         var proposal = Proposal(
             position: position, value: nil, revision: revision, request: command.request,
-            fingerprint: fingerprint.recorded, outcome: Outcome(json: []), recordedAt: wall, age: details?.age)
+            fingerprint: fingerprint.recorded, outcome: Outcome(json: []), recordedAt: wall, age: details.age)
         var context = Context(
             entity: command.entity, revision: revision, now: Moment(wall), caller: command.caller,
-            request: command.request, salt: details?.salt ?? .zero)
+            request: command.request, salt: salt)
         context.isOwn = command.work != nil
         let decided: Decided
         if let expected = command.expectedRevision, expected != revision {
@@ -82,7 +79,7 @@ extension ShardMachine {
                 trial == .fatal
                 ? .unchanged(.fatal, [])
                 : value.decide(
-                    command: command.name, payload: command.payload, in: context, as: details == nil ? .codable : .text)
+                    command: command.name, payload: command.payload, in: context)
         }
         switch decided {
         case .failed(let failure):
@@ -128,7 +125,7 @@ extension ShardMachine {
         else { return }
         _ = value.decide(
             command: command.name, payload: command.payload,
-            in: Context(entity: command.entity, revision: 0, now: Moment(clock.now), caller: command.caller), as: .text)
+            in: Context(entity: command.entity, revision: 0, now: Moment(clock.now), caller: command.caller))
     }
 
     /// The index through which the log must be committed before an answer from the slot's newest state may be sent.

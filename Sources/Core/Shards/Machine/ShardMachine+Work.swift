@@ -118,16 +118,10 @@ extension ShardMachine {
                 proposal.actions.append(renewal(of: id, besides: proposal.actions) ?? .done([id]))
             }
         }
-        if record.details != nil, let caller = command.caller {
+        if let caller = command.caller {
             record.details!.metadata = try write(RecordMetadata(caller: caller), JSONCoder(), as: "the caller's name")
         }
         guard !proposal.actions.isEmpty else { return }
-        guard record.details != nil else {
-            throw Failure(
-                .unavailable,
-                "\(command.name) has messages, timers or effects follow, which some members cannot read yet: finish the upgrade with `cluster finalize`"
-            )
-        }
         if command.work == nil, work.items.count >= settings.workMax {
             throw Failure(
                 .overloaded, "the shard has \(work.items.count) messages, timers and effects waiting",
@@ -148,7 +142,8 @@ extension ShardMachine {
             default: break
             }
         }
-        record.details!.actions = try write(proposal.actions, as: "what \(command.name) has follow")
+        record.details!.actions = try write(
+            proposal.actions, as: "the list of messages, timers and effects of \(command.name)")
     }
 
     /// A hash, as an erasure must be able to remove the salt itself everywhere.
@@ -212,7 +207,7 @@ extension ShardMachine {
         do throws(JSONError) {
             perform(try Action.list(from: json), of: entity, at: now)
         } catch {
-            throw MalformedBytes("what an entry has follow cannot be read: \(error)")
+            throw MalformedBytes("an entry's messages, timers and effects cannot be read: \(error)")
         }
     }
 

@@ -8,18 +8,16 @@ import HoldfastPrimitives
 struct CommandFingerprint {
     /// The hash for the entry.
     let recorded: UInt64
-    /// The hash of the payload's bytes, as programs of format 1 record it.
+    /// The hash of the payload's bytes, which is what release 0.1 recorded.
     private let literal: UInt64
 
-    /// - Parameter floor: the cluster's format floor. Below 2, an owner with an older program may compare payloads by
-    ///   bytes.
-    init(_ command: CommandRequest, floor: UInt32) {
+    init(_ command: CommandRequest) {
         guard let request = command.request else {
             (recorded, literal) = (0, 0)
             return
         }
         literal = Self.hash(command, command.payload)
-        guard case .key = request, floor >= 2, let canonical = Self.canonical(command.payload) else {
+        guard case .key = request, let canonical = Self.canonical(command.payload) else {
             recorded = literal
             return
         }

@@ -379,7 +379,7 @@ extension NodeLoop: TransportDelegate {
     func admit(_ hello: Hello) -> Admission {
         // A node or client that cannot read what this cluster writes is rejected.
         let floor = engine.formatFloor
-        let oldest = hello.role == .client ? FormatVersion.client(under: floor) : floor
+        let oldest = hello.role == .client ? FormatVersion.oldest : floor
         guard UInt32(hello.versions.upperBound) >= oldest else {
             return .reject(
                 Rejection(
@@ -438,8 +438,7 @@ extension NodeLoop: TransportDelegate {
     }
 
     func clientConnected(_ client: ConnectionID, hello: Hello) {
-        engine.clientConnected(
-            ClientID(client.rawValue), version: hello.versions.upperBound, name: transport.name(of: client))
+        engine.clientConnected(ClientID(client.rawValue), name: transport.name(of: client))
     }
 
     func received(_ frame: [UInt8], from client: ConnectionID) {

@@ -2,8 +2,8 @@ public import HoldfastPrimitives
 
 /// The versions of the wire protocol that this build speaks.
 public enum WireVersion {
-    /// 1: as released in 0.1. 2 and 3: see `docs/reference/wire-protocol.md`, Versions.
-    public static let supported: ClosedRange<UInt16> = 1...3
+    /// See `docs/reference/wire-protocol.md`.
+    public static let supported: ClosedRange<UInt16> = UInt16(FormatVersion.oldest)...UInt16(FormatVersion.newest)
 }
 
 /// Identifies a side of a connection in the handshake.
