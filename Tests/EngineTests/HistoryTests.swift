@@ -20,13 +20,13 @@ import Testing
             engine.reads.begin(for: .local(caller), of: GroupID(group), now: .zero)
         }
         engine.abandonReads(of: GroupID(3))
-        engine.historyLoaded(tokens[0], .document([1]))
-        engine.historyLoaded(tokens[1], .document([2]))
+        engine.readEnded(tokens[0], .document([1]))
+        engine.readEnded(tokens[1], .document([2]))
         var outputs = EngineOutputs()
         engine.flush(into: &outputs)
         let told = outputs.localResponses.map { "\($0.token): \(isDocument($0.response) ? "events" : "none")" }
         #expect(told == ["40: none", "60: none", "50: events"])
-        #expect(outputs.historiesAbandoned == [tokens[0], tokens[2]])
+        #expect(outputs.readsAbandoned == [tokens[0], tokens[2]])
     }
 
     @Test func `a read ends when its client is gone, and when its time is over`() throws {

@@ -34,10 +34,10 @@ import Testing
             process: .random())
         for event in try directory.decide(found) { directory.apply(event) }
         engine.followMembers(directory)
-        #expect(engine.peers.addresses.map(\.node) == [founder, leader])
+        #expect(engine.addressBook.addresses.map(\.node) == [founder, leader])
         // A repetition changes nothing.
         engine.followMembers(directory)
-        #expect(engine.peers.addresses.map(\.node) == [founder, leader])
+        #expect(engine.addressBook.addresses.map(\.node) == [founder, leader])
     }
 
     /// The node was killed before a commit index for the directory's first entries was on its disk, so it knows no
@@ -67,11 +67,11 @@ import Testing
             process: .random())
         for event in try directory.decide(found) { directory.apply(event) }
         engine.followMembers(directory)
-        #expect(engine.peers.addresses.map(\.address) == ["a:1", "e:5"])
+        #expect(engine.addressBook.addresses.map(\.address) == ["a:1", "e:5"])
         // The leader's next process has another address.
         engine.meet(leader, at: "f:5", starts: StartHistory(count: 2, process: .random()))
         engine.followMembers(directory)
-        #expect(engine.peers.addresses.map(\.address) == ["a:1", "f:5"])
+        #expect(engine.addressBook.addresses.map(\.address) == ["a:1", "f:5"])
     }
 
     @Test func `a member that was removed is let go`() throws {
@@ -89,6 +89,6 @@ import Testing
         }
         directory.apply(.statusChanged(node: leader, status: .removed))
         engine.followMembers(directory)
-        #expect(engine.peers.addresses.map(\.node) == (1...4).map { NodeID($0) })
+        #expect(engine.addressBook.addresses.map(\.node) == (1...4).map { NodeID($0) })
     }
 }

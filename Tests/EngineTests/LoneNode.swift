@@ -105,7 +105,7 @@ final class LoneNode {
             engine.flush(into: &outputs)
             if let problem = engine.accountProblem { Issue.record("the node has lost count: \(problem)") }
             for item in outputs.localResponses { responses[item.token] = item.response }
-            abandoned += outputs.historiesAbandoned
+            abandoned += outputs.readsAbandoned
             clientFrames += outputs.clientFrames.map(\.bytes)
             effects += outputs.effects
             for load in outputs.loads {

@@ -27,7 +27,7 @@ import Testing
 
     private func passOn(_ request: Request, at node: LoneNode) -> Pending {
         // As `admit` counts it.
-        node.engine.admission.count += 1
+        _ = node.engine.admission.enter(bytes: 0, countMax: .max, bytesMax: .max)
         return Pending(request: request, origin: .local(99), hops: 0, arrived: node.engine.now)
     }
 
@@ -102,8 +102,8 @@ import Testing
         #expect(node.onTrial == nil)
     }
 
-    @Test(arguments: [UInt16(1), 2])
-    func `only a peer that knows the word gets a query marked as asked again after a loss`(version: UInt16) throws {
+    @Test(arguments: [UInt16(2), 3])
+    func `a peer gets a query marked as asked again after a loss`(version: UInt16) throws {
         let node = try LoneNode()
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: version) }
         node.engine.crashGuard.suspects.insert(.execution(try execution(query())), now: node.engine.now)

@@ -88,9 +88,7 @@ final class FuzzedNode {
             for arrival in outputs.checkpointArrivals {
                 engine.checkpointVerified(arrival.group, digest: arrival.digest, arrival.verified())
             }
-            for load in outputs.historyLoads { engine.historyLoaded(load.token, .failed(.overloaded)) }
-            for load in outputs.shardLoads { engine.historyLoaded(load.token, .failed(.overloaded)) }
-            for load in outputs.inquiries { engine.inquiryAnswered(load.token, .failed(.overloaded)) }
+            for read in outputs.reads { engine.readEnded(read.token, .failed(.overloaded)) }
             for run in outputs.trials { engine.tried(run, .survived) }
             guard outputs.batch != nil else {
                 if outputs.loads.isEmpty, outputs.trials.isEmpty { return }

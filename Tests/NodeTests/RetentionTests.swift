@@ -87,6 +87,27 @@ struct RetentionTests {
         try? FileManager.default.removeItem(atPath: folder)
     }
 
+    @Test func `a tool that fetches a checkpoint in pieces costs no other caller its answer`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await Node.start(configuration("one"))
+        let counters = try await node.entities(Counter.self, shards: 1)
+        while (try? await node.checkpoint(of: GroupID(1), on: node.id)) == nil {
+            try await counters["c"].send(Counter.Increment(by: 1))
+        }
+        let piece = ReplicaInquiry(node: node.id, group: GroupID(1), question: .checkpoint(offset: 1))
+        // Both in one turn, with less time than a second attempt needs.
+        let response: Response = await withCheckedContinuation { continuation in
+            node.perform(
+                together: [
+                    (.cluster(.replica(piece)), { _ in }),
+                    (.cluster(.shardMap), { continuation.resume(returning: $0) }),
+                ],
+                timeout: .seconds(5))
+        }
+        await node.stop()
+        #expect(try (response.decoded() as ClusterMap).node == node.id)
+    }
+
     @Test(arguments: [1_000_000, 100]) func `what a consumer has not read is kept, up to a bound`(unreadMax: Int)
         async throws
     {

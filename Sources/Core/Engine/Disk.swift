@@ -13,7 +13,7 @@ struct Disk {
     /// Since when that batch is being written.
     private(set) var writingSince: Instant?
     /// When commit indexes were last written.
-    var lastCommit: Instant
+    private var lastCommit: Instant
     /// Reported by the shell: less free space than the reserve.
     fileprivate(set) var isFull = false
     /// Whether a batch takes longer than a healthy disk needs.
@@ -25,6 +25,16 @@ struct Disk {
     /// The node takes no new commands and wants to lead nothing.
     var isImpaired: Bool { isFull || isStuck }
     var isWriting: Bool { current != nil || !batch.isEmpty }
+
+    /// Why new entries are refused while it is impaired.
+    var failure: RequestFailure { isFull ? .diskFull : .diskStuck }
+
+    /// Whether it is time to write commit indexes again.
+    mutating func isCommitDue(now: Instant, interval: Span) -> Bool {
+        guard now - lastCommit >= interval else { return false }
+        lastCommit = now
+        return true
+    }
 
     /// Begins to write the batch, unless one is under way or nothing is to be written.
     mutating func begin(now: Instant) -> WriteBatch? {
@@ -63,8 +73,7 @@ struct AfterWrite {
     var parts: [(group: GroupID, digest: UInt64)] = []
     var trims: [(group: GroupID, index: LogIndex)] = []
     var messages: [(to: NodeID, group: GroupID, message: Message)] = []
-    var histories: [EngineOutputs.HistoryLoad] = []
-    var shardLoads: [EngineOutputs.ShardLoad] = []
+    var reads: [JournalRead] = []
 }
 
 /// A disk that is full, or that cannot be written because another process holds its lock.
@@ -91,16 +100,8 @@ extension Engine {
         guard disk.lastHandOver.map({ now - $0 >= settings.impairmentInterval }) ?? true else { return }
         disk.lastHandOver = now
         // Send it to every peer, even if they hear from this node all the time.
-        for peer in peers.order { post(.pulse(isImpaired: true), to: peer) }
+        broadcast(.pulse(isImpaired: true))
         for replica in replicas where replica.raft.role == .leader { handOver(replica) }
     }
 
-    /// Whether a peer may lead a group: it is reachable, and its disk works.
-    func isFit(_ peer: NodeID) -> Bool { peers.isInReach(peer) && !saysImpaired(peers[peer]!) }
-
-    func saysImpaired(_ link: PeerLink) -> Bool {
-        guard let said = link.saidImpaired else { return false }
-        // Twice the interval, as the message may be late; not forever, as the last one may be lost.
-        return now - said <= settings.impairmentInterval + settings.impairmentInterval
-    }
 }

@@ -1,5 +1,7 @@
 internal import DequeModule
 public import HoldfastDirectory
+internal import HoldfastEntities
+internal import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastRaft
 public import HoldfastShards
@@ -8,6 +10,9 @@ public import HoldfastShards
 ///
 /// It does no I/O and reads no clock: a shell feeds it frames, requests, ticks and completed writes, then calls `flush`
 /// and performs the outputs. Confined to one thread. The simulator drives the same code.
+///
+/// This file has the groups' life cycle and the order of a tick; `Turn.swift` has the order of a turn. Every other file
+/// has one part: a type that keeps its state private and decides, and the engine's calls that carry the decision out.
 ///
 /// Order: what a step wants on disk joins the next batch. Messages that rest on it are kept until that batch is durable
 /// (hazard durable-first); everything else leaves with the next `flush`.
@@ -24,19 +29,21 @@ public final class Engine {
     // out while it changes one of these.
 
     /// Every kind that this process can run.
-    var runtimes: [String: KindRuntime] = [:]
+    private(set) var runtimes: [String: KindRuntime] = [:]
     @exclusivity(unchecked) var groups = Groups()
     /// The newest committed directory that this node has applied.
     var router = Router()
     var membership = Membership()
-    var coordinator: Coordinator
+    var coordinator = Coordinator()
+    var reporter: Reporter
+    var addressBook: AddressBook
 
-    var now: Instant
+    private(set) var now: Instant
     /// What this node's wall clock says.
-    var wall: WallTime
+    private(set) var wall: WallTime
     var clock: ClusterClock
-    var lastTick: Instant
-    var hasTicked = false
+    private var lastTick: Instant
+    private var hasTicked = false
 
     @exclusivity(unchecked) var outputs = EngineOutputs()
     @exclusivity(unchecked) var due = DueWork()
@@ -46,16 +53,12 @@ public final class Engine {
     @exclusivity(unchecked) var admission = Admission()
     var forwarded: ForwardedRequests
     var reads = JournalReads()
-    var nextReadRound: UInt64 = 1
-    @exclusivity(unchecked) var watched: Set<WatchedEntity> = []
+    @exclusivity(unchecked) var watches = Watches()
     let crashGuard: CrashGuard
-    /// Entities that were requested and that this program cannot read.
-    var quarantined: [QuarantinedEntity: String] = [:]
-    /// How far all consumers have read, by kind and shard; nil if not reported since the last tick.
-    var consumed: [String: [LogIndex]]?
-    /// How many events may still be read again before the next tick to renew states.
-    var renewalRoom = 0
-    var isStopping = false
+    var quarantine = Quarantine()
+    var consumers = ConsumerPositions()
+    var renewalBudget = RenewalBudget()
+    private(set) var isStopping = false
 
     @exclusivity(unchecked) var tally = EngineTally()
     var tallies: [String: KindTally] = [:]
@@ -90,10 +93,10 @@ public final class Engine {
         clock = ClusterClock(wall)
         lastTick = now
         disk = Disk(now: now)
-        coordinator = Coordinator(now: now)
+        reporter = Reporter(now: now)
         forwarded = ForwardedRequests(
             firstID: settings.broken.contains(.reuseForwardNumbers) ? 1 : identity.starts.count << 40 | 1)
-        for peer in recovery.peers where !settings.broken.contains(.forgetPeers) { peers.identities[peer.node] = peer }
+        addressBook = AddressBook(recovery.peers, broken: settings.broken)
         for runtime in runtimes { self.runtimes[runtime.name] = runtime }
         for group in recovery.groups { start(group) }
         // Only now are all replicas known. Before, the directory could refer to groups without one.
@@ -105,7 +108,7 @@ public final class Engine {
     public func beginTurn(now: Instant, wall: WallTime) {
         self.now = now
         self.wall = wall
-        clock.read(now: now, own: wall, peers: peers, settings: settings)
+        clock.read(now: now, own: wall, peers: peers, members: addressBook.addresses.count + 1, settings: settings)
     }
 
     /// The time that shards use.
@@ -126,7 +129,7 @@ public final class Engine {
         _ message: String, group: GroupID? = nil, term: Term? = nil, node: NodeID? = nil, detail: String? = nil,
         isMinor: Bool = false
     ) {
-        let shard = group.flatMap { replica($0) }.map(shardName)
+        let shard = group.flatMap { replica($0) }?.name
         outputs.notices.append(
             EngineOutputs.Notice(
                 message: message, group: group, shard: shard, term: term, node: node, detail: detail, isMinor: isMinor))
@@ -136,3 +139,164 @@ public final class Engine {
         if outputs.fault == nil { outputs.fault = Fault(reason, message) }
     }
 }
+
+/// From start to stop.
+extension Engine {
+    // MARK: Groups
+
+    /// Takes part in a group from now on. If this program does not run the kind, only with its log and its vote.
+    func start(_ recovered: RecoveredGroup) {
+        let descriptor = recovered.descriptor
+        let raft = RaftGroup(
+            group: descriptor.group, node: node, restored: recovered.log, settings: settings.raft,
+            seed: generator.next(), now: now)
+        let replica = Replica(
+            group: descriptor.group, tally: tally(of: descriptor.kind), shardNumber: UInt32(descriptor.number),
+            raft: raft,
+            writtenCheckpoint: recovered.log.base.index)
+        if descriptor.group == .directory {
+            replica.directory = directoryMachine(recovered)
+        } else {
+            do {
+                replica.shard = try ShardMachine(
+                    runtime: runtimes[descriptor.kind] ?? KindRuntime(absent: descriptor.kind),
+                    settings: settings.shard, restored: recovered.shard)
+                replica.shard!.deferred = crashGuard.unsafeToLoad(of: descriptor.kind)
+            } catch {
+                return fail("the checkpoint of group \(descriptor.group) cannot be read: \(error)")
+            }
+        }
+        groups.insert(replica)
+        for peer in peers.connected {
+            step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
+        }
+        if replica.applied < replica.raft.commit { applyCommitted(replica) }
+        touch(replica)
+    }
+
+    private func directoryMachine(_ recovered: RecoveredGroup) -> DirectoryMachine {
+        guard let json = recovered.directoryState else {
+            return DirectoryMachine(restored: DirectoryState(), applied: recovered.log.base.index)
+        }
+        do {
+            return DirectoryMachine(
+                restored: try JSON.decode(DirectoryState.self, from: json), applied: recovered.log.base.index)
+        } catch {
+            fail("the directory's checkpoint cannot be read: \(error)")
+            return DirectoryMachine(restored: DirectoryState(), applied: recovered.log.base.index)
+        }
+    }
+
+    /// Adds a kind that this process can run from now on, so that its shards here can be served.
+    public func register(_ runtime: KindRuntime) {
+        guard runtimes[runtime.name] == nil else { return }
+        runtimes[runtime.name] = runtime
+        broadcast(.kinds(ownKinds))
+        for replica in replicas where replica.directory == nil && replica.kind == runtime.name {
+            replica.shard!.begin(runtime)
+        }
+        directoryChanged()
+    }
+
+    // MARK: Stopping
+
+    /// Hands every led group to a member that is caught up. New requests are still forwarded.
+    public func handOver() {
+        isStopping = true
+        for replica in replicas where replica.raft.role == .leader { handOver(replica) }
+    }
+
+    /// - Parameter isForVersion: hand over only to a node whose code may serve the shard. Otherwise such a node is
+    ///   preferred.
+    func handOver(_ replica: Replica, isForVersion: Bool = false) {
+        var heirs = replica.raft.progress.filter { !$0.isLearner && $0.isActive && isFit($0.node) }
+        let servants = heirs.filter { mayServe(replica, on: $0.node) }
+        if isForVersion || !servants.isEmpty { heirs = servants }
+        guard let heir = heirs.max(by: { ($0.matching, $1.node) < ($1.matching, $0.node) }) else { return }
+        step(replica) { raft, outputs in
+            try? raft.transferLeadership(to: heir.node, now: now, into: &outputs)
+        }
+    }
+
+    /// Whether some led group could still be handed over.
+    public var isHandingOver: Bool {
+        replicas.contains { replica in
+            replica.raft.role == .leader
+                && replica.raft.progress.contains { !$0.isLearner && $0.isActive && isFit($0.node) }
+        }
+    }
+}
+
+/// Timed work: elections, heartbeats, pulses, time-outs, checkpoints, plans.
+extension Engine {
+    /// To be called every `EngineSettings.tickInterval`, within a turn.
+    public func tick() {
+        let gap = now - lastTick
+        lastTick = now
+        if gap > settings.pauseLimit {
+            // The first gap is the time that recovery took, not a pause.
+            if hasTicked { notice("the process was paused for \(gap.milliseconds) ms") }
+            resume()
+        }
+        hasTicked = true
+        for replica in replicas where replica.raft.deadline <= now {
+            step(replica) { raft, outputs in raft.tick(now: now, into: &outputs) }
+        }
+        campaignForNewborn()
+        watchPeers()
+        watchMajorities()
+        watchDisk()
+        expireFences()
+        expireRequests()
+        expireSendings()
+        for replica in replicas {
+            settleVersion(of: replica)
+            work(on: replica)
+            advanceRemakes(of: replica)
+        }
+        compareStates()
+        renewStates()
+        beginCheckpoints()
+        trim()
+        report()
+        coordinate()
+        announce()
+        if membership.isFollowDue { directoryChanged() }
+    }
+
+    /// This process did not run for a while, or was busy with its recovery: what it knows of leaders, peers and its
+    /// disk is out of date.
+    private func resume() {
+        for replica in replicas { replica.raft.resumed(now: now) }
+        for peer in peers.all { peer.resumed(now: now) }
+        disk.resumed(now: now)
+        coordinator.resumed(now: now)
+    }
+
+    /// No caller waits forever. A request that found no leader was not executed; an entry that did not commit still
+    /// may.
+    private func expireRequests() {
+        let oldest = now - settings.requestTimeout
+        for pending in crashGuard.tick(now: now, oldest: oldest) { respond(to: pending.origin, .failed(.untried)) }
+        for replica in replicas {
+            while let waiter = replica.callers.next(arrivedBefore: oldest) {
+                respond(to: waiter.origin, .failed(.uncommitted))
+            }
+            for pending in replica.callers.takeQueue(arrivedBefore: oldest) {
+                respond(to: pending.origin, .failed(.noOwner))
+            }
+            for answer in replica.callers.takeAnswers(arrivedBefore: oldest) {
+                respond(to: answer.origin, .failed(.unconfirmed))
+            }
+            // The rebuild itself goes on.
+            for origin in replica.remakes.take(where: { $0 < oldest }) { respond(to: origin, .failed(.unconfirmed)) }
+        }
+        if !reads.isEmpty { abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < oldest } }
+        for id in forwarded.ids(where: { $0.arrived < oldest }) {
+            guard let item = forwarded.take(id) else { continue }
+            respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : .unconfirmed))
+        }
+    }
+}
+
+private func - (left: Instant, right: Span) -> Instant { left + Span(nanoseconds: -right.nanoseconds) }

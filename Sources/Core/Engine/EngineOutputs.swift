@@ -1,4 +1,5 @@
-package import HoldfastEntities
+public import HoldfastDirectory
+public import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastShards
 
@@ -20,18 +21,14 @@ public struct EngineOutputs: Sendable {
     public var checkpointLoads: [CheckpointLoad] = []
     /// Checkpoints from leaders, to be verified on another thread; report with `checkpointVerified`.
     public var checkpointArrivals: [CheckpointArrival] = []
-    /// Events to be read for callers; report with `historyLoaded`.
-    public var historyLoads: [HistoryLoad] = []
-    /// Entities and events of whole shards to be read for callers; report with `historyLoaded`.
-    public var shardLoads: [ShardLoad] = []
-    /// History loads and inquiries that nobody waits for any more.
-    public var historiesAbandoned: [UInt64] = []
+    /// What to read from the journal for callers; report with `readEnded`.
+    public var reads: [JournalRead] = []
+    /// Reads that nobody waits for any more.
+    public var readsAbandoned: [UInt64] = []
     /// Effects for their handlers; report with `effectEnded`.
     public var effects: [EffectRun] = []
     /// Executions to run in forked copies of this process; report with `tried`.
     public var trials: [TrialRun] = []
-    /// Operators' questions about the journal; report with `inquiryAnswered`.
-    public var inquiries: [InquiryLoad] = []
     /// Watched entities that changed.
     public var changes: [WatchedEntity] = []
     /// Set when the members or their addresses have changed: all other nodes to stay connected to.
@@ -64,35 +61,6 @@ public struct EngineOutputs: Sendable {
         public var requests: [LoadRequest]
         /// Whether a checkpoint waits for it, not a caller.
         public var isCheckpoint = false
-    }
-
-    public struct HistoryLoad: Sendable {
-        public var token: UInt64
-        public var group: GroupID
-        public var history: EntityHistory
-        /// Entries through this index are committed, even if the file does not know it yet.
-        public var through: LogIndex
-        /// The form in which to show events; nil: as they are stored.
-        package var form: EventForm?
-    }
-
-    public struct ShardLoad: Sendable {
-        public var token: UInt64
-        public var group: GroupID
-        public var question: ShardQuestion
-        /// Entries through this index are committed, even if the file does not know it yet.
-        public var through: LogIndex
-        /// The form in which to show events; nil: as they are stored.
-        package var form: EventForm?
-        /// For a list: entities that changed since the newest checkpoint.
-        public var changed: [EntityRow]?
-        /// For a list: entities whose states are not shown.
-        public var quarantined: Set<[UInt8]> = []
-    }
-
-    public struct InquiryLoad: Sendable {
-        public var token: UInt64
-        public var inquiry: ReplicaInquiry
     }
 
     /// An effect that is due, for the first time or again.
@@ -145,4 +113,35 @@ public struct EngineOutputs: Sendable {
         /// Whether it is one of many routine messages.
         public var isMinor = false
     }
+}
+
+/// Why the node's process must stop.
+public struct Fault: Hashable, Sendable, CustomStringConvertible {
+    public enum Reason: Hashable, Sendable {
+        /// The cluster has removed this node for good.
+        case removed
+        /// The directory refuses this node because its file is in doubt.
+        case refused
+        /// This node's data contradicts itself or the other nodes.
+        case contradiction
+    }
+
+    public var reason: Reason
+    /// What happened, and what to do.
+    public var message: String
+
+    public init(_ reason: Reason, _ message: String) {
+        self.reason = reason
+        self.message = message
+    }
+
+    public var description: String { message }
+}
+
+extension Failure.Code {
+    /// Keeps the name of the directory's refusal.
+    public init(_ refusal: DirectoryRefusal.Code) { self.init(refusal.rawValue) }
+
+    /// Nil if it is not a refusal by the directory, or one that only a newer version knows.
+    public var refusal: DirectoryRefusal.Code? { DirectoryRefusal.Code(rawValue: rawValue) }
 }

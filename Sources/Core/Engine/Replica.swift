@@ -32,27 +32,24 @@ final class Replica {
     let tally: KindTally
     /// The term in which this node leads and serves; nil otherwise.
     var servingTerm: Term?
-    /// The code version that this node last activated, and in which term.
-    var activated: (term: Term, version: UInt32)?
-    /// Whether the shard's own work has begun in this term.
-    var hasBegunWork = false
-    var leaders = LeaderHistory()
+    /// The newest leader that this node has known.
+    var lastLeader: NodeID?
+    /// How often this node will still stand for election in a new group that it should lead.
+    var campaigns = 0
+    /// The commit index that the journal has.
+    var journaledCommit: LogIndex
     // Unchecked: as in `Engine`.
     @exclusivity(unchecked) var callers = WaitingCallers()
     var checkpoints: Checkpoints
     var transfers = CheckpointTransfers()
-    /// Callers that wait until entities are rebuilt from their events.
-    var remakes: [Remake] = []
-    /// The rebuild of states that other code made, and the code version that made all states on disk, once that is
-    /// done.
-    var renewal: Renewal?
-    var renewed: UInt32 = 0
-    /// The owner's comparison of the replicas' states, and the results of the last ones.
-    var comparison: Comparison?
-    var compared = ComparedStates()
-    /// The commit index that the journal has, and the state that the coordinator has.
-    var journaledCommit: LogIndex
-    var lastReport: GroupStanding?
+    var retention = Retention()
+    var remakes = Remakes()
+    var renewal = Renewal()
+    var comparison = Comparison()
+    var activation = VersionActivation()
+    var fence: BackupFence?
+    var majority = MajorityWatch()
+    var formerOwner = FormerOwner()
 
     init(group: GroupID, tally: KindTally, shardNumber: UInt32, raft: RaftGroup, writtenCheckpoint: LogIndex) {
         self.group = group
@@ -66,6 +63,12 @@ final class Replica {
 
     /// Whether this program does not run the shard's kind: it stores, votes and hands the shard over.
     var isAbsent: Bool { shard?.runtime.isAbsent ?? false }
+
+    /// Whether it has changed since its last checkpoint began.
+    var hasUnsavedChanges: Bool { shard?.dirtyEntries ?? directory?.dirtyEntries ?? 0 > 0 }
+
+    /// `counter/7`, or `directory`.
+    var name: String { group == .directory ? "directory" : "\(kind)/\(shardNumber)" }
 
     var applied: LogIndex { shard?.applied ?? directory?.applied ?? .zero }
 }
@@ -115,18 +118,4 @@ struct DueWork {
     var loads: [Replica] = []
     /// They have something to record that concerns no entity.
     var notes: [Replica] = []
-}
-
-/// The leaders that a replica has seen.
-struct LeaderHistory {
-    /// The newest one that this node has known.
-    var last: NodeID?
-    /// The last one other than this node, and until when this node followed it.
-    var predecessor: (node: NodeID, until: Instant)?
-    /// The last owner whose process was lost; see `CrashGuard.mayHaveRun`.
-    var lost: NodeID?
-    /// Since when there has been neither a leader nor a reachable majority.
-    var strandedSince: Instant?
-    /// How often this node will still stand for election in a new group that it should lead.
-    var campaigns = 0
 }

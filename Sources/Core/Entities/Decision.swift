@@ -1,4 +1,5 @@
 public import HoldfastJSON
+public import HoldfastPrimitives
 
 /// What a command does: events, none or some, and a reply.
 public struct Decision<Event, Reply> {
@@ -42,3 +43,216 @@ public struct Done: DirectJSON, Hashable {
 
 extension Decision: Sendable where Event: Sendable, Reply: Sendable {}
 extension Decision: Equatable where Event: Equatable, Reply: Equatable {}
+
+// Work that a decision starts beside its events. It is committed with them or not at all, so no message can be lost
+// after money has left an account.
+
+extension Decision {
+    /// Sends a command to another entity of any kind, exactly once, in the order in which this entity sends to that
+    /// one.
+    ///
+    /// ```swift
+    /// Decision(.sent(cents: 5), reply: balance - 5)
+    ///     .tell(Account.self, "bob", Deposit(cents: 5), refused: Refund(cents: 5))
+    /// ```
+    /// - Parameter id: 1 to 512 bytes of UTF-8. The entity need not exist yet.
+    public func tell<C: Command>(_: C.Target.Type, _ id: String, _ command: C) -> Decision {
+        telling(id, command) { _ throws(Failure) in }
+    }
+
+    /// The same; if the receiver refuses, this entity gets the command `refused`.
+    public func tell<C: Command, R: Command>(_: C.Target.Type, _ id: String, _ command: C, refused: R) -> Decision
+    where R.Target.Event == Event {
+        telling(id, command) { message throws(Failure) in message.refused = FollowUp(try refused.encodedMessage()) }
+    }
+
+    /// The same; once the receiver has accepted it, this entity gets the command `replied`.
+    public func tell<C: Command, A: Command>(_: C.Target.Type, _ id: String, _ command: C, replied: A) -> Decision
+    where A.Target.Event == Event {
+        telling(id, command) { message throws(Failure) in message.replied = FollowUp(try replied.encodedMessage()) }
+    }
+
+    /// The same; this entity gets a command in either case.
+    public func tell<C: Command, A: Command, R: Command>(
+        _: C.Target.Type, _ id: String, _ command: C, replied: A, refused: R
+    ) -> Decision
+    where A.Target.Event == Event, R.Target.Event == Event {
+        telling(id, command) { message throws(Failure) in
+            message.replied = FollowUp(try replied.encodedMessage())
+            message.refused = FollowUp(try refused.encodedMessage())
+        }
+    }
+
+    /// Sends this entity a command later: once, never early by the shard's time, also after restarts and failovers.
+    ///
+    /// - Parameters:
+    ///   - delay: from now on; zero is at once.
+    ///   - name: 1 to 64 bytes. A timer of that name that the entity has is replaced.
+    ///   - every: the interval of repetitions. Those that were missed while nobody served the shard are done once.
+    public func after<C: Command>(_ delay: Duration, as name: String, send command: C, every: Duration? = nil)
+        -> Decision
+    where C.Target.Event == Event {
+        setting(name, command) { order throws(Failure) in
+            order.after = max(0, delay.wholeMilliseconds)
+            order.every = every?.wholeMilliseconds
+            guard order.every ?? 1 > 0 else {
+                throw Failure(.malformed, "a timer cannot repeat every \(order.every ?? 0) ms")
+            }
+        }
+    }
+
+    /// Sends this entity a command whenever a cron expression is due in a time zone.
+    ///
+    /// ```swift
+    /// Decision(.opened).at(cron: "0 3 * * MON-FRI", in: "Europe/Berlin", as: "nightly", send: Close())
+    /// ```
+    /// A time is due when the clocks first show it or a later one. So times that a clock change skips are due right
+    /// after it, and times that occur twice are due at the first. Only an expression for every hour, such as
+    /// `*/10 * * * *`, runs at both. Runs that were missed while nobody served the shard are done once.
+    ///
+    /// A timer that is set again with the same expression and zone keeps its time, even if it is overdue. So a program
+    /// can set it at every start.
+    ///
+    /// The decision fails if the expression is malformed or never due, or if the zone does not exist.
+    /// - Parameters:
+    ///   - cron: minute, hour, day of the month, month, weekday. Each is `*` or a list of numbers and ranges, with
+    ///     steps and names: `*/15`, `1,15`, `9-17`, `MON-FRI`. Where both the day and the weekday are restricted, one
+    ///     of them is enough.
+    ///   - zone: as the tz database names it: `UTC`, `Europe/Berlin`. The owner's program decides which rules it has.
+    ///   - name: 1 to 64 bytes. A timer of that name that the entity has is replaced.
+    /// - SeeAlso: crontab(5)
+    public func at<C: Command>(cron: String, in zone: String, as name: String, send command: C) -> Decision
+    where C.Target.Event == Event {
+        setting(name, command) { order throws(Failure) in
+            let schedule = Schedule(cron: cron, zone: zone)
+            _ = try schedule.next(after: Moment(milliseconds: 0))
+            order.schedule = schedule
+        }
+    }
+
+    /// Cancels the entity's timer of that name, if it has one.
+    public func cancel(_ name: String) -> Decision { adding { () throws(Failure) in .cancel(name) } }
+
+    /// Performs an effect outside the cluster, by the program's handler: at least once, with the same key each time, in
+    /// the order of the entity's decisions.
+    public func perform<E: Effect>(_ effect: E) -> Decision { performing(effect) { _ throws(Failure) in } }
+
+    /// The same; this entity gets the command `done` once the handler has succeeded, or `failed` if it gives up.
+    public func perform<E: Effect, D: Command, F: Command>(_ effect: E, done: D, failed: F) -> Decision
+    where D.Target.Event == Event, F.Target.Event == Event {
+        performing(effect) { order throws(Failure) in
+            order.done = FollowUp(try done.encodedMessage())
+            order.failed = FollowUp(try failed.encodedMessage())
+        }
+    }
+
+    private func telling<C: Command>(
+        _ id: String, _ command: C, _ complete: (inout EntityMessage) throws(Failure) -> Void
+    ) -> Decision {
+        adding { () throws(Failure) in
+            try EntityID.validate(Array(id.utf8))
+            let encoded = try command.encodedMessage()
+            var message = EntityMessage(
+                kind: C.Target.kind, id: id, command: encoded.name, payload: JSONText(checked: encoded.payload))
+            try complete(&message)
+            return .tell(message)
+        }
+    }
+
+    private func setting<C: Command>(
+        _ name: String, _ command: C, _ complete: (inout TimerOrder) throws(Failure) -> Void
+    ) -> Decision {
+        adding { () throws(Failure) in
+            guard (1...64).contains(name.utf8.count) else {
+                throw Failure(.malformed, "a timer's name has 1 to 64 bytes")
+            }
+            let message = try command.encodedMessage()
+            var order = TimerOrder(
+                name: name, after: 0, command: message.name, payload: JSONText(checked: message.payload))
+            try complete(&order)
+            return .timer(order)
+        }
+    }
+
+    private func performing<E: Effect>(_ effect: E, _ complete: (inout EffectOrder) throws(Failure) -> Void) -> Decision
+    {
+        adding { () throws(Failure) in
+            let payload: [UInt8]
+            do throws(JSONError) { payload = try JSON.encode(effect, depth: JSON.depthMax) } catch {
+                throw Failure(.unstorable, "\(E.name) has no JSON: \(error)")
+            }
+            var order = EffectOrder(effect: E.name, payload: JSONText(checked: payload))
+            try complete(&order)
+            return .perform(order)
+        }
+    }
+
+    /// Errors are kept and fail the whole decision later, so that an author can chain these calls without `try`.
+    private func adding(_ action: () throws(Failure) -> Action) -> Decision {
+        var decision = self
+        do throws(Failure) { decision.actions.append(try action()) } catch {
+            decision.problem = decision.problem ?? error
+        }
+        return decision
+    }
+}
+
+/// Something to do outside the cluster, such as sending a mail: a value that is recorded, and that a program's handler
+/// performs.
+public protocol Effect: Codable, Sendable {
+    /// The stable name, 1 to 64 bytes.
+    static var name: String { get }
+}
+
+/// What a decision may know beside the entity's state. All of it is recorded with what was decided, so a history can be
+/// decided again.
+///
+/// ```swift
+/// func decide(_ lease: Lease, in context: Context) throws(Denial) -> Decision<Event, Reply> {
+///     guard lease.isFree(at: context.now) else { throw .taken }
+/// ```
+public struct Context: Sendable {
+    /// UTF-8.
+    package var entity: [UInt8]
+    /// The entity's revision before the command.
+    public var revision: UInt64
+    /// The shard's time: never earlier than at a previous decision, on any node.
+    public var now: Moment
+    /// Who sent the command: the name of a token or certificate, or, for a message of another entity, the sender's kind
+    /// and a slash, as in `account/`; nil if authentication is off.
+    public var caller: String?
+    /// Whether the entity sent the command itself, by a timer or as the answer to a message or effect. Callers cannot
+    /// forge this.
+    public var isOwn = false
+    package var request: RequestID?
+    package var salt: UniqueID
+
+    package init(
+        entity: [UInt8], revision: UInt64, now: Moment, caller: String? = nil, request: RequestID? = nil,
+        salt: UniqueID = .zero
+    ) {
+        self.entity = entity
+        self.revision = revision
+        self.now = now
+        self.caller = caller
+        self.request = request
+        self.salt = salt
+    }
+
+    /// A context for a test.
+    public init(id: String, revision: UInt64 = 0, now: Moment = Moment(milliseconds: 0), caller: String? = nil) {
+        self.init(entity: Array(id.utf8), revision: revision, now: now, caller: caller)
+    }
+
+    /// The entity's id.
+    public var id: String { String(decoding: entity, as: UTF8.self) }
+
+    /// The caller's idempotency key; nil without one.
+    public var requestID: String? {
+        if case .key(let key) = request { String(decoding: key, as: UTF8.self) } else { nil }
+    }
+
+    /// Random numbers that are the same if the command is decided again. Copy the generator into a variable and draw
+    /// from it.
+    public var random: RandomGenerator { RandomGenerator(seed: salt.high ^ salt.low) }
+}

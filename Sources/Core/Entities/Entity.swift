@@ -1,4 +1,5 @@
 public import HoldfastJSON
+import HoldfastPrimitives
 
 /// A value whose state follows from its events.
 ///
@@ -111,4 +112,65 @@ public protocol Query<Target>: Codable, Sendable {
 
     /// Answers from the state alone, as `decide` decides.
     func answer(_ entity: Target) -> Reply
+}
+
+/// An entity whose states always have JSON that can be read back, for example because it has only whole numbers and
+/// booleans. Its next state is not test-encoded before a command is acknowledged.
+///
+/// `@Entity` adds it where it holds. If an entity adopts it wrongly, it can reach a state that cannot be stored.
+public protocol AlwaysStorable {}
+
+extension Counter: AlwaysStorable {}
+
+extension Entity {
+    /// What is wrong with the kind's names and versions, in words for its author; nil if nothing is.
+    ///
+    /// A command and a query are told apart by their names alone, in URLs and on command lines.
+    package static var flawOfKind: String? {
+        guard StableName.isValid(kind) else { return "\(Self.self) is named “\(kind)”: \(StableName.rule)" }
+        if StableName.isReserved(kind) {
+            return
+                "\(Self.self) is named “\(kind)”: names that begin with holdfast- are the cluster's own; give the kind another one"
+        }
+        guard version >= 1 else { return "the kind “\(kind)” has version 0: versions begin at 1" }
+        if let flaw = upcasts.flaw(of: kind, version) { return flaw }
+        let names = Set(commands.listed.map(\.name))
+        for (name, _) in queries.listed {
+            if names.contains(name) {
+                return "the kind “\(kind)” has a command and a query that are both named “\(name)”: rename one of them"
+            }
+            if name == eventsName {
+                return
+                    "the kind “\(kind)” has a query named “\(name)”, which is how an entity's events are asked for: give it another name"
+            }
+        }
+        return nil
+    }
+
+    private static var eventsName: String { "events" }
+}
+
+/// The form of the names of kinds, commands and queries, which stand in journals, on the wire and in URLs.
+public enum StableName {
+    /// The rule in words.
+    public static let rule = "a name is 1 to 64 of a–z, A–Z, 0–9, - and _, and begins with a letter"
+
+    /// Whether a kind's name is one of the cluster's own: `holdfast-consumer`.
+    package static func isReserved(_ kind: String) -> Bool { kind.hasPrefix("holdfast-") }
+
+    /// Whether a name keeps to the rule.
+    public static func isValid(_ name: String) -> Bool {
+        guard Limits.nameBytes.contains(name.utf8.count) else { return false }
+        var isFirst = true
+        for byte in name.utf8 {
+            switch byte {
+            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): break
+            case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "_"):
+                guard !isFirst else { return false }
+            default: return false
+            }
+            isFirst = false
+        }
+        return true
+    }
 }

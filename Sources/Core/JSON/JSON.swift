@@ -66,3 +66,107 @@ public enum JSON {
         _ = try Document(bytes)
     }
 }
+
+extension JSON {
+    /// One spelling for equal values: no white space, members sorted by the bytes of their keys, one form for each
+    /// number and string.
+    ///
+    /// For comparisons only: `10`, `10.0` and `1e1` all become `1e1`, and minus zero becomes `0`, although a type may
+    /// distinguish them.
+    /// - Throws: `bytes` are not one JSON value.
+    /// - Complexity: O(n log n) for an object of n members.
+    public static func canonical(_ bytes: [UInt8]) throws(JSONError) -> [UInt8] {
+        let document = try Document(bytes)
+        var output: [UInt8] = []
+        output.reserveCapacity(bytes.count)
+        document.appendCanonical(0, to: &output)
+        return output
+    }
+}
+
+extension Document {
+    /// As deep as the document, which the scanner has bounded.
+    fileprivate func appendCanonical(_ index: Int, to output: inout [UInt8]) {
+        let token = tokens[index]
+        switch token.kind {
+        case .null, .isFalse, .isTrue: output += bytes[token.range]
+        case .integer, .fraction:
+            guard let number = Decimal(bytes[token.range]) else { return output += bytes[token.range] }
+            number.append(to: &output)
+        case .string, .escapedString: output.appendJSON(text(at: index))
+        case .array:
+            output.append(ASCII.openBracket)
+            var element = index + 1
+            while element < Int(token.next) {
+                if element > index + 1 { output.append(ASCII.comma) }
+                appendCanonical(element, to: &output)
+                element = Int(tokens[element].next)
+            }
+            output.append(ASCII.closeBracket)
+        case .object:
+            var members: [(key: [UInt8], index: Int)] = []
+            var key = index + 1
+            while key < Int(token.next) {
+                members.append((Array(text(at: key).utf8), key))
+                key = Int(tokens[key + 1].next)
+            }
+            members.sort { $0.key.lexicographicallyPrecedes($1.key) }
+            output.append(ASCII.openBrace)
+            for (position, member) in members.enumerated() {
+                if position > 0 { output.append(ASCII.comma) }
+                output.appendJSON(text(at: member.index))
+                output.append(ASCII.colon)
+                appendCanonical(member.index + 1, to: &output)
+            }
+            output.append(ASCII.closeBrace)
+        }
+    }
+}
+
+extension JSON {
+    /// The most members of an object of texts.
+    public static let textsMax = 64
+
+    /// Decodes a value whose members came as texts, as a URL has them: a member that is no string in `Value` is read
+    /// from its text as JSON.
+    ///
+    /// `{"by":"10","to":"10"}` is ten and the text `10`, if that is what the type wants.
+    /// - Parameters:
+    ///   - texts: a JSON object of at most `textsMax` strings.
+    ///   - decode: reads the value; called once, and once more for each member that is no string.
+    public static func decode<Value>(
+        texts: [UInt8], by decode: ([UInt8]) throws(JSONError) -> Value
+    ) throws(JSONError) -> Value {
+        guard let members = try JSONValue.parse(texts).object?.members, members.count <= textsMax else {
+            throw JSONError(.malformed, "expected an object of at most \(textsMax) texts")
+        }
+        var isText = members.map { _ in true }
+        while true {
+            var bytes = [ASCII.openBrace]
+            var places: [Int] = []
+            for (offset, member) in members.enumerated() {
+                guard let text = member.value.string else {
+                    throw JSONError(.typeMismatch, "expected a text", path: member.key)
+                }
+                if offset > 0 { bytes.append(ASCII.comma) }
+                bytes += JSONValue.string(member.key).serialized() + [ASCII.colon]
+                places.append(bytes.count)
+                bytes += isText[offset] ? JSONValue.string(text).serialized() : Array(text.utf8)
+            }
+            bytes.append(ASCII.closeBrace)
+            do throws(JSONError) {
+                return try decode(bytes)
+            } catch {
+                // The error names a place where the type does not want a string.
+                guard let place = error.offset, let wrong = places.firstIndex(of: place), isText[wrong],
+                    let text = members[wrong].value.string,
+                    (try? JSON.validate(Array(text.utf8))) != nil
+                else {
+                    // Offsets in these bytes mean nothing to the caller.
+                    throw JSONError(error.code, error.reason, path: error.path, cause: error.cause)
+                }
+                isText[wrong] = false
+            }
+        }
+    }
+}

@@ -127,3 +127,108 @@ extension ListedEntity: Codable {
         try container.encode(state, forKey: .state)
     }
 }
+
+/// The encoding of questions about shards; see `docs/reference/wire-protocol.md`.
+extension ByteWriter {
+    mutating func write(_ question: ShardQuestion) {
+        writeShort(question.kind)
+        write(question.shard)
+        write(question.consistency)
+        switch question.topic {
+        case .entities(let selection):
+            write(UInt8(1))
+            writeShort(selection.after)
+            writeShort(selection.prefix)
+            writeShort(selection.condition)
+            write(selection.limit)
+        case .events(let selection):
+            write(UInt8(2))
+            switch selection.start {
+            case .oldest: write(UInt8(0))
+            case .after(let place):
+                write(UInt8(1))
+                write(place)
+            case .end: write(UInt8(2))
+            }
+            write(selection.limit)
+            write(UInt16(clamping: selection.types.count))
+            for type in selection.types.prefix(Int(UInt16.max)) { writeShort(type) }
+        case .work(let after, let isParkedOnly):
+            write(UInt8(3))
+            write(after)
+            write(isParkedOnly)
+        case .settle(let work, let isDropped):
+            write(UInt8(4))
+            write(work)
+            write(isDropped)
+        case .code: write(UInt8(5))
+        case .traces(let entity):
+            write(UInt8(6))
+            writeShort(entity)
+        case .erase(let entity, let traces):
+            write(UInt8(7))
+            writeShort(entity)
+            writeLong(traces)
+        case .erasure(let index):
+            write(UInt8(8))
+            write(index.rawValue)
+        case .activate(let version, let isDryRun):
+            write(UInt8(9))
+            write(version)
+            write(isDryRun)
+        case .mark: write(UInt8(10))
+        case .erasures(let first):
+            write(UInt8(11))
+            write(first)
+        }
+    }
+
+    mutating func write(_ place: LogPlace) {
+        write(place.index.rawValue)
+        write(place.term.rawValue)
+        write(place.passed)
+    }
+}
+
+extension ByteReader {
+    mutating func readShardQuestion() throws(MalformedBytes) -> ShardQuestion {
+        let (kind, shard) = (try readShortString(), try read(UInt32.self))
+        let consistency = try readConsistency()
+        return ShardQuestion(kind: kind, shard: shard, topic: try readTopic(), consistency: consistency)
+    }
+
+    private mutating func readTopic() throws(MalformedBytes) -> ShardQuestion.Topic {
+        switch try read(UInt8.self) {
+        case 1:
+            return .entities(
+                EntitySelection(
+                    after: try readShort(), prefix: try readShort(), condition: try readShortString(), limit: try read()
+                ))
+        case 2:
+            let start: EventSelection.Start =
+                switch try read(UInt8.self) {
+                case 0: .oldest
+                case 1: .after(try readPlace())
+                case 2: .end
+                case let other: throw MalformedBytes("a feed cannot begin at \(other)")
+                }
+            var selection = EventSelection(start: start, limit: try read())
+            for _ in 0..<(try read(UInt16.self)) { selection.types.append(try readShortString()) }
+            return .events(selection)
+        case 3: return .work(after: try read(), isParkedOnly: try readBool())
+        case 4: return .settle(work: try read(), isDropped: try readBool())
+        case 5: return .code
+        case 6: return .traces(of: try readShort())
+        case 7: return .erase(try readShort(), traces: try readLong(limit: Self.fieldBytesMax))
+        case 8: return .erasure(at: try readIndex())
+        case 9: return .activate(version: try read(), isDryRun: try readBool())
+        case 10: return .mark
+        case 11: return .erasures(from: try read())
+        case let other: throw MalformedBytes("a shard cannot be asked about \(other)")
+        }
+    }
+
+    mutating func readPlace() throws(MalformedBytes) -> LogPlace {
+        LogPlace(index: try readIndex(), term: Term(try read()), passed: try read())
+    }
+}

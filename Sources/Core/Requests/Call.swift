@@ -154,7 +154,7 @@ struct Call: Sendable {
             RequestFailure(
                 .unknown, .timedOut,
                 "no answer came before the deadline; the command may have taken effect. Send it again with the same "
-                    + "request id and learn."))
+                    + "request id to find out."))
     }
 
     private mutating func noteUnknown() {

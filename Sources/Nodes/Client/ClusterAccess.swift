@@ -84,14 +84,7 @@ extension ClusterAccess {
     }
 
     private func document<D: Decodable>(_ request: ClusterRequest, _ timeout: Duration) async throws(Failure) -> D {
-        switch await perform(.cluster(request), timeout: timeout) {
-        case .document(let body):
-            do throws(JSONError) { return try JSON.decode(D.self, from: body) } catch {
-                throw Failure(.unreadableReply, "the node's answer is not a \(D.self): \(error)")
-            }
-        case .failed(let failure): throw failure.failure
-        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
-        }
+        try await perform(.cluster(request), timeout: timeout).decoded()
     }
 }
 
@@ -105,8 +98,7 @@ extension ClusterAccess {
             guard let shard = ShardID(line.shard) else { continue }
             let question = ShardQuestion(
                 kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
-            guard case .document(let body) = await perform(.shard(question), timeout: timeout),
-                let code = try? JSON.decode(ShardCode.self, from: body),
+            guard let code: ShardCode = try? await perform(.shard(question), timeout: timeout).decoded(),
                 let held = code.heldTimers
             else { continue }
             sum = sum + held
@@ -216,5 +208,28 @@ extension ClusterAccess {
         }
         _ = try await change(
             isPaused ? .pauseEffects(handler: handler) : .resumeEffects(handler: handler), timeout: timeout)
+    }
+}
+
+extension Response {
+    /// The document that was asked for.
+    package func body() throws(Failure) -> [UInt8] {
+        switch self {
+        case .document(let body): return body
+        case .failed(let failure): throw failure.failure
+        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
+        }
+    }
+
+    /// The document, from JSON.
+    package func decoded<Value: Decodable>() throws(Failure) -> Value {
+        try decoded { try JSON.decode(Value.self, from: $0) }
+    }
+
+    package func decoded<Value>(by decode: ([UInt8]) throws -> Value) throws(Failure) -> Value {
+        let body = try body()
+        do { return try decode(body) } catch {
+            throw Failure(.unreadableReply, "the node's answer is not a \(Value.self): \(error)")
+        }
     }
 }

@@ -23,7 +23,7 @@ package struct KindQuestions: Sendable {
         of kind: String, _ ask: @Sendable (Request) async -> Response
     ) async throws(Failure) -> (cluster: UniqueID, shards: Int) {
         while true {
-            let map = try await map(ask)
+            let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
             if let record = map.kinds.first(where: { $0.name == kind }) { return (map.cluster, record.shards) }
             let question = ShardQuestion(kind: kind, shard: 0, topic: .events(EventSelection(start: .end, limit: 0)))
             if case .failed(let failure) = await ask(.shard(question)) { throw failure.failure }
@@ -34,26 +34,15 @@ package struct KindQuestions: Sendable {
         }
     }
 
-    private static func map(_ ask: @Sendable (Request) async -> Response) async throws(Failure) -> ClusterMap {
-        switch await ask(.cluster(.shardMap)) {
-        case .document(let body):
-            do throws(JSONError) { return try JSON.decode(ClusterMap.self, from: body) } catch { throw Self.unexpected }
-        case .failed(let failure): throw failure.failure
-        case .committed, .answered, .refused: throw Self.unexpected
-        }
-    }
-
     package func entities(in shard: Int, _ selection: EntitySelection) async throws(Failure) -> EntityPage {
-        let body = try await document(shard, .entities(selection), .linearizable)
-        do throws(JSONError) { return try JSON.decode(EntityPage.self, from: body) } catch { throw Self.unexpected }
+        try await response(shard, .entities(selection)).decoded()
     }
 
     package func events(in shard: Int, _ selection: EventSelection, _ consistency: ReadConsistency)
         async throws(Failure)
         -> FeedPage
     {
-        let body = try await document(shard, .events(selection), consistency)
-        do throws(MalformedBytes) { return try FeedPage(encoded: body) } catch { throw Self.unexpected }
+        try await response(shard, .events(selection), consistency).decoded(by: FeedPage.init(encoded:))
     }
 
     /// Open messages, timers and effects; for each shard in the order of their decisions.
@@ -74,11 +63,7 @@ package struct KindQuestions: Sendable {
         var found: [(ShardID, ShardWork)] = []
         var last: UInt64 = 0
         while found.count < limit {
-            let body = try await document(shard, .work(after: last, isParkedOnly: isParkedOnly), .linearizable)
-            let page: [ShardWork]
-            do throws(JSONError) { page = try JSON.decode([ShardWork].self, from: body) } catch {
-                throw Self.unexpected
-            }
+            let page: [ShardWork] = try await response(shard, .work(after: last, isParkedOnly: isParkedOnly)).decoded()
             found += page.filter(isWanted).prefix(limit - found.count).map { (ShardID(kind: kind, number: shard), $0) }
             guard page.count >= ShardWork.pageMax, let end = page.last else { break }
             last = end.number
@@ -120,12 +105,7 @@ package struct KindQuestions: Sendable {
     }
 
     private func code(of shard: Int) async -> Result<ShardCode, Failure> {
-        do throws(Failure) {
-            let body = try await document(shard, .code, .linearizable)
-            do throws(JSONError) { return .success(try JSON.decode(ShardCode.self, from: body)) } catch {
-                throw Self.unexpected
-            }
-        } catch {
+        do throws(Failure) { return .success(try await response(shard, .code).decoded()) } catch {
             return .failure(error)
         }
     }
@@ -136,7 +116,7 @@ package struct KindQuestions: Sendable {
     package func activate(_ version: UInt32) async throws(Failure) {
         for isDryRun in [true, false] {
             for shard in 0..<shards {
-                _ = try await document(shard, .activate(version: version, isDryRun: isDryRun), .linearizable)
+                _ = try await response(shard, .activate(version: version, isDryRun: isDryRun)).body()
             }
         }
     }
@@ -144,10 +124,7 @@ package struct KindQuestions: Sendable {
     /// Makes every replica of a shard take a checkpoint at one entry.
     /// - Returns: its index.
     package func mark(_ shard: Int) async throws(Failure) -> LogIndex {
-        let body = try await document(shard, .mark, .linearizable)
-        do throws(JSONError) { return LogIndex(try JSON.decode(UInt64.self, from: body)) } catch {
-            throw Self.unexpected
-        }
+        LogIndex(try await response(shard, .mark).decoded() as UInt64)
     }
 
     /// Retries a parked item, or drops an item.
@@ -155,7 +132,7 @@ package struct KindQuestions: Sendable {
         guard (0..<shards).contains(shard) else {
             throw Failure(.malformed, "“\(kind)” has \(shards) shards, from 0 on; there is no shard \(shard)")
         }
-        _ = try await document(shard, .settle(work: number, isDropped: isDropped), .linearizable)
+        _ = try await response(shard, .settle(work: number, isDropped: isDropped)).body()
     }
 
     /// Retries everything that waits for an operator.
@@ -192,20 +169,11 @@ package struct KindQuestions: Sendable {
         return retried
     }
 
-    package func document(_ shard: Int, _ topic: ShardQuestion.Topic, _ consistency: ReadConsistency)
-        async throws(Failure)
-        -> [UInt8]
-    {
-        switch await ask(
-            .shard(ShardQuestion(kind: kind, shard: UInt32(shard), topic: topic, consistency: consistency)))
-        {
-        case .document(let body): return body
-        case .failed(let failure): throw failure.failure
-        case .committed, .answered, .refused: throw Self.unexpected
-        }
+    package func response(
+        _ shard: Int, _ topic: ShardQuestion.Topic, _ consistency: ReadConsistency = .linearizable
+    ) async -> Response {
+        await ask(.shard(ShardQuestion(kind: kind, shard: UInt32(shard), topic: topic, consistency: consistency)))
     }
-
-    package static let unexpected = Failure(.unreadableReply, "the node answered something else")
 }
 
 extension KindQuestions {
@@ -218,12 +186,12 @@ extension KindQuestions {
         let id = try EntityID(entity)
         let home = id.shard(of: shards)
         while true {
-            let traces = try await document(home, .traces(of: id.bytes), .linearizable)
+            let traces = try await response(home, .traces(of: id.bytes)).body()
             do throws(Failure) {
-                let body = try await document(home, .erase(id.bytes, traces: traces), .linearizable)
-                do throws(JSONError) {
-                    return (ShardID(kind: kind, number: home), try JSON.decode(ErasureReceipt.self, from: body))
-                } catch { throw Self.unexpected }
+                return (
+                    ShardID(kind: kind, number: home),
+                    try await response(home, .erase(id.bytes, traces: traces)).decoded()
+                )
             } catch {
                 // The shard has had so many new entries meanwhile that its owner cannot tell whether the traces are
                 // complete.
@@ -239,116 +207,9 @@ extension KindQuestions {
     {
         let end = ContinuousClock.now + patience
         while true {
-            let body = try await document(shard.number, .erasure(at: receipt.index), .linearizable)
-            let standing: ErasureStanding
-            do throws(JSONError) { standing = try JSON.decode(ErasureStanding.self, from: body) } catch {
-                throw Self.unexpected
-            }
+            let standing: ErasureStanding = try await response(shard.number, .erasure(at: receipt.index)).decoded()
             guard !standing.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return standing }
             try? await Task.sleep(for: .milliseconds(20))
         }
-    }
-}
-
-/// Selects entities of a kind.
-package struct ListWish: Sendable {
-    package var prefix: String
-    /// An SQLite expression over `id`, `revision` and `state`; empty: all.
-    package var condition: String
-    /// The end of the last page.
-    package var after: String?
-
-    package init(prefix: String = "", condition: String = "", after: String? = nil) {
-        self.prefix = prefix
-        self.condition = condition
-        self.after = after
-    }
-}
-
-/// A page of a kind's entities.
-package struct ListPage: Sendable {
-    package var entities: [ListedEntity] = []
-    /// Nil if there are no more.
-    package var next: String?
-}
-
-extension KindQuestions {
-    /// Entities by shard, and within a shard by the bytes of their ids; each page is current for its shard.
-    ///
-    /// If few entities match, a page may have fewer than `limit`, or none, and still not be the last: see `next`.
-    package func list(_ wish: ListWish, limit: Int) async throws(Failure) -> ListPage {
-        var place =
-            try wish.after.map { (text) throws(Failure) in try ListPlace(text, shards: shards) }
-            ?? ListPlace(shard: 0, id: [])
-        let end = ContinuousClock.now + Self.pageTime
-        var page = ListPage()
-        var bytes = 0
-        var last = place
-        while place.shard < shards {
-            var selection = EntitySelection(
-                after: place.id, prefix: Array(wish.prefix.utf8), condition: wish.condition, limit: 0)
-            // One more than wanted, to know whether there are more.
-            selection.limit = UInt32(clamping: limit - page.entities.count + 1)
-            let found: EntityPage
-            do throws(Failure) { found = try await entities(in: place.shard, selection) } catch {
-                // Return what has been found; the next page reports the error.
-                guard !page.entities.isEmpty, error.code != .badExpression else { throw error }
-                page.next = place.description
-                return page
-            }
-            for entity in found.entities {
-                guard page.entities.count < limit else {
-                    page.next = last.description
-                    return page
-                }
-                page.entities.append(entity)
-                bytes += entity.state?.bytes.count ?? 0
-                last = ListPlace(shard: place.shard, id: Array(entity.id.utf8))
-            }
-            place =
-                found.next.map { ListPlace(shard: place.shard, id: Array($0.utf8)) }
-                ?? ListPlace(shard: place.shard + 1, id: [])
-            if place.shard < shards, bytes >= Self.pageBytes || ContinuousClock.now >= end {
-                page.next = place.description
-                return page
-            }
-        }
-        return page
-    }
-
-    /// After this time a page ends with what it has.
-    private static let pageTime = Duration.seconds(1)
-    private static let pageBytes = 4 << 20
-}
-
-/// The shard and entity after which a list continues.
-private struct ListPlace: CustomStringConvertible {
-    var shard: Int
-    var id: [UInt8]
-
-    private static let version: UInt8 = 1
-
-    init(shard: Int, id: [UInt8]) {
-        self.shard = shard
-        self.id = id
-    }
-
-    init(_ text: String, shards: Int) throws(Failure) {
-        let bytes = text.utf8.count <= 1_024 ? Base64URL.decode(text) ?? [] : []
-        guard bytes.count >= 3, bytes[0] == Self.version, isUTF8(Array(bytes[3...])),
-            bytes.count - 3 <= Limits.entityIDBytes.upperBound
-        else {
-            throw Self.malformed
-        }
-        shard = Int(bytes[1]) << 8 | Int(bytes[2])
-        id = Array(bytes[3...])
-        guard shard < shards else { throw Self.malformed }
-    }
-
-    private static let malformed = Failure(
-        .malformed, "“after” is not where a list of this kind ended; take the “next” of the page before, whole")
-
-    var description: String {
-        Base64URL.encode([Self.version, UInt8(truncatingIfNeeded: shard >> 8), UInt8(truncatingIfNeeded: shard)] + id)
     }
 }

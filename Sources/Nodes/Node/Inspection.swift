@@ -12,24 +12,23 @@ extension ClusterAccess {
     public func standing(of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)) async throws(Failure)
         -> ReplicaStanding
     {
-        try await ask(group, node, .standing, timeout)
+        try await ask(group, node, .standing, timeout).decoded()
     }
 
     /// Committed entries `from...through`, or as many of them as fit in a page.
     public func entries(
         of group: GroupID, on node: NodeID, from: LogIndex, through: LogIndex, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> [Entry] {
-        let bytes = try await document(group, node, .entries(from: from, through: through), timeout)
-        do throws(MalformedBytes) { return try EntryPage(encoded: bytes).entries } catch {
-            throw Failure(.unreadableReply, "the node's answer holds no entries: \(error)")
-        }
+        try await ask(group, node, .entries(from: from, through: through), timeout).decoded(
+            by: EntryPage.init(encoded:)
+        ).entries
     }
 
     /// The node reads and verifies entries `from...through`, or the first of them, on its disk.
     public func digest(
         of group: GroupID, on node: NodeID, from: LogIndex, through: LogIndex, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> ReplicaDigest {
-        try await ask(group, node, .digest(from: from, through: through), timeout)
+        try await ask(group, node, .digest(from: from, through: through), timeout).decoded()
     }
 
     /// Hashes of the node's states in the checkpoint at `index`, or in the newest if that is 0: a page of those after
@@ -37,17 +36,14 @@ extension ClusterAccess {
     package func states(
         of group: GroupID, on node: NodeID, at index: LogIndex, after entity: [UInt8], timeout: Duration = .seconds(10)
     ) async throws(Failure) -> StateDigests {
-        let bytes = try await document(group, node, .states(at: index, after: entity), timeout)
-        do throws(MalformedBytes) { return try StateDigests(encoded: bytes) } catch {
-            throw Failure(.unreadableReply, "the node's answer does not say what its states come to: \(error)")
-        }
+        try await ask(group, node, .states(at: index, after: entity), timeout).decoded(by: StateDigests.init(encoded:))
     }
 
     /// The node rebuilds some of the group's states from their events.
     package func remake(_ entities: [[UInt8]], of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10))
         async throws(Failure) -> RemakeReport
     {
-        try await ask(group, node, .remake(entities), timeout)
+        try await ask(group, node, .remake(entities), timeout).decoded()
     }
 
     /// The node's newest durable checkpoint of the group: its place, and `ShardCheckpoint.encoded()`.
@@ -56,11 +52,8 @@ extension ClusterAccess {
     ) async throws(Failure) -> (point: SnapshotPoint, bytes: [UInt8]) {
         var bytes: [UInt8] = []
         while true {
-            let answer = try await document(group, node, .checkpoint(offset: UInt64(bytes.count)), timeout)
-            let part: CheckpointPart
-            do throws(MalformedBytes) { part = try CheckpointPart(encoded: answer) } catch {
-                throw Failure(.unreadableReply, "the node's answer is no piece of a checkpoint: \(error)")
-            }
+            let part = try await ask(group, node, .checkpoint(offset: UInt64(bytes.count)), timeout).decoded(
+                by: CheckpointPart.init(encoded:))
             guard part.offset == UInt64(bytes.count) else {
                 throw Failure(.unreadableReply, "the checkpoint changed while it was fetched; try again")
             }
@@ -74,7 +67,7 @@ extension ClusterAccess {
     public func hold(
         _ group: GroupID, on node: NodeID, cut: UInt64, milliseconds: UInt32, timeout: Duration
     ) async throws(Failure) -> CutPoint {
-        try await ask(group, node, .hold(cut: cut, milliseconds: milliseconds), timeout)
+        try await ask(group, node, .hold(cut: cut, milliseconds: milliseconds), timeout).decoded()
     }
 
     /// Ends a hold.
@@ -82,27 +75,14 @@ extension ClusterAccess {
     public func release(_ group: GroupID, on node: NodeID, cut: UInt64, timeout: Duration) async throws(Failure)
         -> CutPoint
     {
-        try await ask(group, node, .release(cut: cut), timeout)
+        try await ask(group, node, .release(cut: cut), timeout).decoded()
     }
 
-    private func ask<D: Decodable>(
+    private func ask(
         _ group: GroupID, _ node: NodeID, _ question: ReplicaInquiry.Question, _ timeout: Duration
-    ) async throws(Failure) -> D {
-        let bytes = try await document(group, node, question, timeout)
-        do throws(JSONError) { return try JSON.decode(D.self, from: bytes) } catch {
-            throw Failure(.unreadableReply, "the node's answer is not a \(D.self): \(error)")
-        }
-    }
-
-    private func document(
-        _ group: GroupID, _ node: NodeID, _ question: ReplicaInquiry.Question, _ timeout: Duration
-    ) async throws(Failure) -> [UInt8] {
-        let request = Request.cluster(.replica(ReplicaInquiry(node: node, group: group, question: question)))
-        switch await perform(request, timeout: timeout) {
-        case .document(let body): return body
-        case .failed(let failure): throw failure.failure
-        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
-        }
+    ) async -> Response {
+        await perform(
+            .cluster(.replica(ReplicaInquiry(node: node, group: group, question: question))), timeout: timeout)
     }
 }
 
@@ -147,11 +127,7 @@ extension KindQuestions {
         var (erased, next): ([ErasedEntity], UInt64?) = ([], 0)
         var pepper: UniqueID?
         while let first = next {
-            let body = try await document(shard, .erasures(from: first), .linearizable)
-            let page: ErasurePage
-            do throws(JSONError) { page = try JSON.decode(ErasurePage.self, from: body) } catch {
-                throw Self.unexpected
-            }
+            let page: ErasurePage = try await response(shard, .erasures(from: first)).decoded()
             (pepper, next) = (page.pepper, page.next)
             erased += page.erased
         }

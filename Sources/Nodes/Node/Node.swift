@@ -42,7 +42,7 @@ public final class Node: ClusterAccess, Service {
     private let ready: Latch
     private let ended: Latch
     let watchdog: Watchdog
-    private let isStopped = Mutex(false)
+    private let isStopped = Atomic(false)
     private let handOverBegan = Mutex<ContinuousClock.Instant?>(nil)
 
     init(
@@ -118,25 +118,17 @@ public final class Node: ClusterAccess, Service {
     /// Begins to transfer this node's shards to others, and still forwards requests: for a program that closes its
     /// clients' connections before it calls `stop`, which does the same.
     public func handOver() {
-        if !isStopped.withLock({ $0 }) { beginHandOver() }
+        if !isStopped.load(ordering: .acquiring) { beginHandOver() }
     }
 
     private func beginHandOver() {
         handOverBegan.withLock { $0 = $0 ?? .now }
-        loop.execute { [core] in
-            core.value.beginTurn()
-            core.value.engine.handOver()
-            core.value.flush()
-        }
+        loop.execute { [core] in core.value.turn { $0.handOver() } }
     }
 
     /// Transfers this node's shards, flushes, and closes. Idempotent.
     public func stop() async {
-        guard
-            isStopped.withLock({ stopped in
-                defer { stopped = true }; return !stopped
-            })
-        else { return }
+        guard !isStopped.exchange(true, ordering: .acquiringAndReleasing) else { return }
         beginHandOver()
         let core = core
         let clock = ContinuousClock()
@@ -149,11 +141,7 @@ public final class Node: ClusterAccess, Service {
             try? await clock.sleep(for: .milliseconds(10))
         }
         // Tells the peers that this is an orderly end, so that they do not suspect the last commands of a crash.
-        try? await loop.submit { [core] in
-            core.value.beginTurn()
-            core.value.engine.sayGoodbye()
-            core.value.flush()
-        }.get()
+        try? await onLoop { $0.turn { $0.sayGoodbye() } }
         await close()
         ready.open(.failure(NodeError(.fault, "the node was stopped before it was ready")))
         ended.open()
@@ -161,11 +149,7 @@ public final class Node: ClusterAccess, Service {
 
     /// Closes without transferring shards, like a crash: for tests.
     package func abandon() async {
-        guard
-            isStopped.withLock({ stopped in
-                defer { stopped = true }; return !stopped
-            })
-        else { return }
+        guard !isStopped.exchange(true, ordering: .acquiringAndReleasing) else { return }
         await close()
         ready.open(.failure(NodeError(.fault, "the node was abandoned before it was ready")))
         ended.open()
@@ -204,12 +188,7 @@ public final class Node: ClusterAccess, Service {
     public func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
         let runtime = KindRuntime(kind)
-        let core = core
-        try? await loop.submit {
-            core.value.beginTurn()
-            core.value.engine.register(runtime)
-            core.value.flush()
-        }.get()
+        try? await onLoop { $0.turn { $0.register(runtime) } }
         _ = try await change(.registerKind(name: E.kind, shards: shards, replication: nil))
         return EntityCollection(channel: self, timeout: .seconds(10))
     }

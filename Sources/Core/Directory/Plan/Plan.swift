@@ -1,4 +1,4 @@
-import HoldfastPrimitives
+public import HoldfastPrimitives
 
 /// The coordinator's next steps towards what the directory and its rules demand; empty if there is nothing to do.
 ///
@@ -90,4 +90,171 @@ struct NodeView {
     var canTake: Bool { status == .up && isHost && isSteady }
     /// May be a preferred leader.
     var canLead: Bool { status == .up && isHost }
+}
+
+/// Times and limits of the planner.
+public struct PlanSettings: Hashable, Sendable {
+    /// A node with a message within this time is alive.
+    public var aliveWithin: Span = .seconds(2)
+    /// A node silent for this long is marked `down`, and its shards get other preferred leaders.
+    public var downAfter: Span = .seconds(10)
+    /// A node silent for this long is replaced, if there is a spare one.
+    public var replaceAfter: Span = .seconds(60)
+    /// A node gets replicas and leaderships, and is `up` again, only after messages have arrived for this long.
+    public var steadyAfter: Span = .seconds(2)
+    /// How long an order stays in `ClusterReport.pending` without effect.
+    public var orderPatience: Span = .seconds(5)
+
+    /// Shards whose replicas one plan changes, and about as many whose leaders it changes. Limits the size of a
+    /// directory entry and the planner's work.
+    public var placementsMax = 256
+    /// Orders under way.
+    public var ordersMax = 64
+    /// Replicas being copied, in total and to one node.
+    public var copiesMax = 16
+    public var copiesPerNodeMax = 8
+    /// Leadership transfers under way.
+    public var transfersMax = 8
+
+    /// Rules broken by a test; empty otherwise.
+    package var broken: BrokenRules = []
+
+    public init() {}
+}
+
+/// What the coordinator has heard recently. Kept in its memory only: a new coordinator starts empty.
+public struct ClusterReport: Hashable, Sendable {
+    /// Sorted by node.
+    public private(set) var nodes: [NodeReport]
+    /// Sorted by group, group 0 included. A group without a known leader is missing.
+    public private(set) var groups: [GroupReport]
+    /// Orders that were sent and are neither answered nor given up. These groups get no further order, and they count
+    /// against the limits.
+    ///
+    /// Keep an order until its group's report shows a newer configuration or leader, or for
+    /// `PlanSettings.orderPatience`, so that an order that cannot be carried out is not repeated in every round.
+    public var pending: [GroupOrder]
+
+    public init(nodes: [NodeReport], groups: [GroupReport], pending: [GroupOrder] = []) {
+        self.nodes = nodes.sorted { $0.node < $1.node }
+        self.groups = groups.sorted { $0.group < $1.group }
+        self.pending = pending
+    }
+}
+
+/// What the coordinator knows about a node. Its own silence is zero.
+public struct NodeReport: Hashable, Sendable {
+    public var node: NodeID
+    /// The time since the node's last message, at most as long as this node has been the coordinator.
+    public var silence: Span
+    /// How long messages have arrived without a gap of `PlanSettings.aliveWithin` or more.
+    public var heardFor: Span
+    /// The kinds that its program runs; nil if not reported, which means all.
+    public var kinds: Set<String>?
+
+    public init(node: NodeID, silence: Span, heardFor: Span, kinds: Set<String>? = nil) {
+        self.node = node
+        self.silence = silence
+        self.heardFor = heardFor
+        self.kinds = kinds
+    }
+}
+
+/// A leader's report of its group. The coordinator keeps the one with the highest (term, configurationIndex).
+public struct GroupReport: Hashable, Codable, Sendable {
+    public var group: GroupID
+    public var leader: NodeID
+    public var term: Term
+    /// The index of the newest configuration in the leader's log; 0 for the group's first one.
+    public var configurationIndex: LogIndex
+    /// Whether that configuration is committed and the leader may begin another change.
+    public var isSettled: Bool
+    /// Sorted.
+    public var voters: [NodeID]
+    /// Sorted.
+    public var learners: [NodeID]
+    /// Voters and learners whose durable log is at most `promotionLagMax` entries behind the leader's; the leader
+    /// itself included. Sorted.
+    public var caughtUp: [NodeID]
+    public var commit: LogIndex
+
+    public init(
+        group: GroupID, leader: NodeID, term: Term, configurationIndex: LogIndex, isSettled: Bool,
+        voters: [NodeID], learners: [NodeID], caughtUp: [NodeID], commit: LogIndex = .zero
+    ) {
+        self.group = group
+        self.leader = leader
+        self.term = term
+        self.configurationIndex = configurationIndex
+        self.isSettled = isSettled
+        self.voters = voters
+        self.learners = learners
+        self.caughtUp = caughtUp
+        self.commit = commit
+    }
+}
+
+extension Planner {
+    /// Updates statuses from recent messages, and removes a leaving member that holds nothing.
+    mutating func planStatuses() {
+        for node in nodes {
+            guard let status = nextStatus(of: node) else { continue }
+            steps.append(.propose(.setStatus(node: node.id, status: status)))
+        }
+    }
+
+    private func nextStatus(of node: NodeView) -> MemberStatus? {
+        switch node.status {
+        case .joining: node.isAlive ? .up : nil
+        case .up: node.silence >= settings.downAfter ? .down : nil
+        case .down: node.isSteady ? .up : nil
+        case .leaving: isEmpty(node.id) ? .removed : nil
+        case .removed: nil
+        }
+    }
+
+    private func isEmpty(_ node: NodeID) -> Bool {
+        !directory.directoryVoters.contains(node) && !directoryGroup.voters.contains(node)
+            && !directory.shards.contains { $0.replicas.contains(node) || $0.reported.contains(node) }
+            && !report.groups.dropFirst().contains { $0.voters.contains(node) || $0.learners.contains(node) }
+            && !report.pending.contains { $0.group != .directory && $0.action.node == node }
+    }
+
+    // MARK: - The directory's own voters
+
+    /// 1, 3 or 5 voters by the number of members, with as few changes as possible. Always an odd number: one more voter
+    /// would not survive more failures.
+    mutating func planDirectoryVoters() {
+        let members = nodes.count { $0.isHost || $0.isLost }
+        let hosts = nodes.count { $0.isHost }
+        let current = directory.directoryVoters
+        let keptLost = current.filter { view($0).isLost }
+        let count = Self.odd(min(Self.directoryVoterCount(members: members), hosts + keptLost.count))
+        guard count > 0 else { return }
+
+        let kept = current.filter { view($0).isHost }.sorted { precedence($0) < precedence($1) }
+        let spares = nodes.filter { $0.canTake && !current.contains($0.id) }.map(\.id)
+            .sorted { precedence($0) < precedence($1) }
+        let chosen = (kept + spares + keptLost).prefix(count).sorted()
+        // Some host cannot take over yet.
+        guard chosen.count == count, chosen != current else { return }
+        steps.append(.propose(.setDirectoryVoters(voters: chosen)))
+    }
+
+    static func directoryVoterCount(members: Int) -> Int {
+        switch members {
+        case ..<3: 1
+        case 3..<5: 3
+        default: 5
+        }
+    }
+
+    private static func odd(_ count: Int) -> Int { count % 2 == 0 ? count - 1 : count }
+
+    private func precedence(_ node: NodeID) -> (Int, Int, Int, NodeID) {
+        (
+            node == directoryGroup.leader ? 0 : 1, isAlive(node) ? 0 : 1,
+            directoryGroup.voters.contains(node) ? 0 : 1, node
+        )
+    }
 }

@@ -10,8 +10,8 @@ internal import HoldfastShards
 /// here. A request that has waited too long is refused as *not committed* before it costs anything.
 struct Admission {
     /// Requests accepted and not yet answered, and their bytes, with those of finished answers that are not sent yet.
-    var count = 0
-    var bytes = 0
+    private(set) var count = 0
+    private(set) var bytes = 0
     /// Requests that arrived when the node had no time for them, each with its arrival time.
     private(set) var backlog: Deque<(pending: Pending, since: Instant)> = []
     /// Since `measuredSince`.
@@ -22,7 +22,27 @@ struct Admission {
 
     private static let measuredMax = 4_096
 
-    mutating func wait(_ pending: consuming Pending, now: Instant) {
+    /// Counts a request until `leave`, even if it is over the limits.
+    /// - Returns: whether it is within them.
+    mutating func enter(bytes added: Int, countMax: Int, bytesMax: Int) -> Bool {
+        count += 1
+        bytes += added
+        return count <= countMax && bytes <= bytesMax
+    }
+
+    /// Counts an answer that is not sent yet, if there is room: a short question may have a long answer.
+    mutating func reserve(bytes added: Int, limit: Int) -> Bool {
+        guard bytes + added <= limit else { return false }
+        bytes += added
+        return true
+    }
+
+    mutating func leave(bytes freed: Int) {
+        count -= 1
+        bytes -= freed
+    }
+
+    fileprivate mutating func wait(_ pending: consuming Pending, now: Instant) {
         if backlog.isEmpty { (begun, measuredSince) = (0, now) }
         backlog.append((pending, now))
     }
@@ -54,9 +74,10 @@ extension Engine {
     /// Refuses early, while nothing has happened, rather than queue without bound.
     func admit(_ pending: consuming Pending) {
         pending.origin.bytes = pending.request.payloadBytes
-        admission.count += 1
-        admission.bytes += pending.origin.bytes
-        guard admission.count <= settings.pendingRequestsMax, admission.bytes <= settings.pendingBytesMax else {
+        guard
+            admission.enter(
+                bytes: pending.origin.bytes, countMax: settings.pendingRequestsMax, bytesMax: settings.pendingBytesMax)
+        else {
             return respond(to: pending.origin, .failed(.overloaded))
         }
         // Clients cannot use the numbers under which shards send each other messages.
@@ -94,5 +115,68 @@ extension Engine {
             failure.failure.retryAfterMilliseconds = admission.book(now: now).milliseconds
             respond(to: pending.origin, .failed(failure))
         } while !isTurnOver()
+    }
+}
+
+/// A caller's request on its way.
+struct Pending {
+    var request: Request
+    var origin: Origin
+    var hops: UInt8
+    var arrived: Instant
+    /// It has waited for something to be loaded.
+    var wasParked = false
+    /// The result of its trial in a forked copy.
+    var trial = Trial.none
+    /// The shard's work item that it completes; only the shard's owner may decide it.
+    var work: UInt64?
+}
+
+/// Who gets the answer, and how much the waiting request counts against the node's limits.
+struct Origin: Hashable {
+    enum Caller: Hashable {
+        case client(ClientID, correlation: UInt64)
+        case peer(NodeID, id: UInt64)
+        case local(UInt64)
+        /// This node's report to the directory.
+        case announcement
+        /// The shard of this group: it sent a message to another entity, or a command that completes a work item.
+        case work(GroupID, UInt64, isDelivery: Bool)
+        /// The owner of this group, which compares the replicas' states, asks about the one on this node.
+        case comparison(GroupID, NodeID)
+        /// This node, which rebuilds the group's states that other code made.
+        case renewal(GroupID)
+        /// The engine itself: the answer is dropped.
+        case none
+    }
+
+    var caller: Caller
+    /// Of the request, and of an answer that is not sent yet; included in `Admission.bytes`.
+    var bytes = 0
+    /// Another node has a copy of the command that may still take effect, so the answer must not say that nothing
+    /// happened.
+    var isDoubtful = false
+    /// How often it was moved from one node to another.
+    var reroutes: UInt8 = 0
+
+    static func client(_ client: ClientID, correlation: UInt64) -> Origin {
+        Origin(caller: .client(client, correlation: correlation))
+    }
+    static func peer(_ peer: NodeID, id: UInt64) -> Origin { Origin(caller: .peer(peer, id: id)) }
+    static func local(_ token: UInt64) -> Origin { Origin(caller: .local(token)) }
+    static func work(_ group: GroupID, _ id: UInt64, isDelivery: Bool) -> Origin {
+        Origin(caller: .work(group, id, isDelivery: isDelivery))
+    }
+    static let announcement = Origin(caller: .announcement)
+    static let none = Origin(caller: .none)
+
+    var isPeer: Bool { if case .peer = caller { true } else { false } }
+
+    /// Whether a caller waits; the engine's own requests do not count.
+    var isCounted: Bool {
+        switch caller {
+        case .client, .peer, .local: true
+        case .work, .comparison, .renewal, .announcement, .none: false
+        }
     }
 }

@@ -1,5 +1,5 @@
 internal import HoldfastEntities
-internal import HoldfastPrimitives
+public import HoldfastPrimitives
 
 /// A client's connection to this node, by a number that is not used again while the process runs.
 public struct ClientID: RawRepresentable, Hashable, Sendable {
@@ -111,5 +111,39 @@ extension Request {
         case .cluster(.directory(let json)): json.count
         case .cluster: 0
         }
+    }
+}
+
+extension Engine {
+    /// A frame from a client: requests, each with a correlation number.
+    /// - Throws: if the bytes are malformed; requests before that were handled.
+    public func received(_ frame: [UInt8], from client: ClientID) throws(MalformedBytes) {
+        var reader = ByteReader(frame)
+        let name = clients.name(of: client)
+        while !reader.isAtEnd {
+            let correlation: UInt64 = try reader.read()
+            var request = try reader.readRequest()
+            if case .command(let command) = request, command.caller != name {
+                var named = command
+                named.caller = name
+                request = .command(named)
+            }
+            admit(
+                Pending(
+                    request: request, origin: .client(client, correlation: correlation), hops: 0, arrived: now))
+        }
+    }
+
+    /// - Parameter name: the name in its certificate; nil without one.
+    public func clientConnected(_ client: ClientID, name: String? = nil) {
+        clients.connected(client, name: name)
+    }
+
+    /// A client is gone. Its proposed commands go on without an answer.
+    public func clientDisconnected(_ client: ClientID) {
+        abandonReads(.notLeader) { read in
+            if case .client(client, _) = read.origin.caller { true } else { false }
+        }
+        clients.disconnected(client)
     }
 }

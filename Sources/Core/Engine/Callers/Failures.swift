@@ -13,7 +13,7 @@ extension RequestFailure {
     static let leadershipLost = RequestFailure(
         .unknown, .ownerChanged,
         "the shard's owner changed while the command was being replicated; it may have taken effect. "
-            + "Send it again with the same request id and learn.")
+            + "Send it again with the same request id to find out.")
 
     static let notLeader = RequestFailure(
         .notCommitted, .ownerChanged,
@@ -55,7 +55,7 @@ extension RequestFailure {
     }
 
     static func noMajority(_ replica: Replica, lost: [NodeID]) -> RequestFailure {
-        let shard = replica.group == .directory ? "the directory" : "\(replica.kind)/\(replica.shardNumber)"
+        let shard = replica.group == .directory ? "the directory" : replica.name
         let nodes = lost.map { "node \($0)" }.joined(separator: ", ")
         return RequestFailure(
             .notCommitted, .noMajority,
@@ -116,7 +116,7 @@ extension RequestFailure {
     static let lostForwarded = RequestFailure(
         .unknown, .ownerLost,
         "the node that the command was passed on to was lost before it answered; it may have taken effect. "
-            + "Send it again with the same request id and learn.")
+            + "Send it again with the same request id to find out.")
 
     static let untried = RequestFailure(
         .notCommitted, .unavailable,
@@ -133,7 +133,7 @@ extension RequestFailure {
     static let uncommitted = RequestFailure(
         .unknown, .timedOut,
         "a majority of the shard's replicas did not confirm the command in time; it may yet take effect. "
-            + "Send it again with the same request id and learn.")
+            + "Send it again with the same request id to find out.")
 
     static let unconfirmed = RequestFailure(
         .notCommitted, .timedOut,

@@ -1,7 +1,29 @@
+internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards
+
+/// Which group keeps an entity, and who probably leads it, as of the newest applied directory.
+struct Router {
+    private(set) var kinds: [String: KindRecord] = [:]
+    /// Members of each group: those that the directory wants and those that were last reported.
+    private(set) var replicas: [GroupID: [NodeID]] = [:]
+    /// The last known leader of each group that has no replica here.
+    fileprivate(set) var hints: [GroupID: NodeID] = [:]
+
+    mutating func follow(_ directory: DirectoryState) {
+        kinds = [:]
+        for kind in directory.kinds { kinds[kind.name] = kind }
+        for shard in directory.shards {
+            replicas[shard.group] = shard.replicas + shard.reported.voters.filter { !shard.replicas.contains($0) }
+        }
+    }
+
+    func group(kind: String, entity: [UInt8]) -> GroupID? {
+        kinds[kind]?.group(of: entity)
+    }
+}
 
 /// Requests that this node has forwarded to others and that are not answered yet.
 struct ForwardedRequests {

@@ -1,33 +1,58 @@
-internal import HoldfastEntities
-internal import HoldfastPrimitives
-internal import HoldfastShards
+package import HoldfastEntities
+public import HoldfastPrimitives
+public import HoldfastShards
 
-/// What the journal is reading for callers.
+/// A read of the journal for a caller. The shell answers it with `Engine.readEnded`.
+public struct JournalRead: Sendable {
+    public var token: UInt64
+    public var group: GroupID
+    public var subject: Subject
+    /// Entries through this index are committed, even if the file does not know it yet.
+    public var through: LogIndex
+    /// The form in which to show events; nil: as they are stored.
+    package var form: EventForm?
+
+    public enum Subject: Sendable {
+        case history(EntityHistory)
+        case feed(EventSelection)
+        /// The entries that an erasure of this entity must overwrite.
+        case traces(of: [UInt8])
+        /// With the entities that changed since the newest checkpoint, and those whose states are not shown.
+        case list(EntitySelection, changed: [EntityRow], quarantined: Set<[UInt8]>)
+        // As in `ReplicaInquiry.Question`.
+        case entries(from: LogIndex, through: LogIndex)
+        case digest(from: LogIndex, through: LogIndex)
+        case checkpoint(offset: UInt64)
+        case states(at: LogIndex, after: [UInt8])
+    }
+}
+
+/// Who waits for which `JournalRead`.
 struct JournalReads {
-    private var byToken: [UInt64: JournalRead] = [:]
+    private var byToken: [UInt64: OpenRead] = [:]
     private var next: UInt64 = 1
 
     var isEmpty: Bool { byToken.isEmpty }
-    var all: some Collection<JournalRead> { byToken.values }
+    var all: some Collection<OpenRead> { byToken.values }
 
-    /// - Parameter isInquiry: as in `JournalRead`.
+    /// - Parameter isInquiry: as in `OpenRead`.
     mutating func begin(for origin: Origin, of group: GroupID, now: Instant, isInquiry: Bool = false) -> UInt64 {
         defer { next += 1 }
-        byToken[next] = JournalRead(origin: origin, group: group, begun: now, isInquiry: isInquiry)
+        byToken[next] = OpenRead(origin: origin, group: group, begun: now, isInquiry: isInquiry)
         return next
     }
 
     func contains(_ token: UInt64) -> Bool { byToken[token] != nil }
 
     /// Nil if the caller has given up.
-    mutating func end(_ token: UInt64) -> JournalRead? { byToken.removeValue(forKey: token) }
+    mutating func end(_ token: UInt64) -> OpenRead? { byToken.removeValue(forKey: token) }
 
-    func tokens(where isWanted: (JournalRead) -> Bool) -> [UInt64] {
+    func tokens(where isWanted: (OpenRead) -> Bool) -> [UInt64] {
         byToken.compactMap { isWanted($0.value) ? $0.key : nil }.sorted()
     }
 }
 
-struct JournalRead {
+struct OpenRead {
     var origin: Origin
     var group: GroupID
     var begun: Instant
@@ -35,23 +60,36 @@ struct JournalRead {
     var isInquiry = false
 }
 
-/// Events of entities from the journal, and notice of new ones.
+/// The entities whose commits the shell wants to hear of.
+struct Watches {
+    fileprivate var entities: Set<WatchedEntity> = []
+
+    var isEmpty: Bool { entities.isEmpty }
+}
 extension Engine {
-    /// Reads the events once everything that this replica has applied is in its journal.
-    ///
-    /// Entries through `applied` are in the log, so what is not yet on disk is in the current batch or the next one.
+    func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin) {
+        let (isInquiry, needsLog) =
+            switch subject {
+            case .history, .feed, .traces: (false, true)
+            case .list: (false, false)
+            case .entries, .digest, .checkpoint, .states: (true, false)
+            }
+        let read = JournalRead(
+            token: reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry), group: replica.group,
+            subject: subject, through: replica.applied, form: form(of: replica))
+        // The entries through `applied` are on disk, in the batch under way, or in the next one.
+        if !needsLog || !disk.onceDurable({ $0.reads.append(read) }) { outputs.reads.append(read) }
+    }
+
     func load(_ history: EntityHistory, for origin: Origin, from replica: Replica) {
-        let token = reads.begin(for: origin, of: replica.group, now: now)
         var bounded = history
         bounded.from = min(history.from, replica.applied.next)
         bounded.limit = min(history.limit, EntityHistory.limitMax)
-        let load = EngineOutputs.HistoryLoad(
-            token: token, group: replica.group, history: bounded, through: replica.applied, form: form(of: replica))
-        if !disk.onceDurable({ $0.histories.append(load) }) { outputs.historyLoads.append(load) }
+        read(.history(bounded), of: replica, for: origin)
     }
 
     /// The form in which to show the shard's events: that of the code that serves it, so that all nodes show the same.
-    func form(of replica: Replica) -> EventForm? {
+    private func form(of replica: Replica) -> EventForm? {
         guard let shard = replica.shard else { return nil }
         return EventForm(shard.runtime.upcasts, version: min(shard.version, shard.runtime.version))
     }
@@ -62,17 +100,17 @@ extension Engine {
         return shard.runtime.version >= shard.version
     }
 
-    /// The journal has read the events asked for under `token`, or could not.
-    public func historyLoaded(_ token: UInt64, _ response: Response) {
+    /// The journal has read what was asked for under `token`, or could not.
+    public func readEnded(_ token: UInt64, _ response: Response) {
         guard let read = reads.end(token) else { return }
         respond(to: read.origin, response)
     }
 
     /// The callers are gone or have waited too long: the journal stops reading.
-    func abandonReads(_ failure: RequestFailure, where isOver: (JournalRead) -> Bool) {
+    func abandonReads(_ failure: RequestFailure, where isOver: (OpenRead) -> Bool) {
         for token in reads.tokens(where: isOver) {
             guard let read = reads.end(token) else { continue }
-            outputs.historiesAbandoned.append(token)
+            outputs.readsAbandoned.append(token)
             respond(to: read.origin, .failed(failure))
         }
     }
@@ -84,15 +122,15 @@ extension Engine {
 
     /// From now on `EngineOutputs.changes` reports this entity's commits, where this node has a replica of its shard.
     /// An empty id stands for all entities of the kind.
-    public func watch(_ entity: WatchedEntity) { watched.insert(entity) }
+    public func watch(_ entity: WatchedEntity) { watches.entities.insert(entity) }
 
-    public func unwatch(_ entity: WatchedEntity) { watched.remove(entity) }
+    public func unwatch(_ entity: WatchedEntity) { watches.entities.remove(entity) }
 
     func tell(of entity: [UInt8], in replica: Replica) {
         let entity = WatchedEntity(kind: replica.kind, entity: entity)
-        if watched.contains(entity) { outputs.changes.append(entity) }
+        if watches.entities.contains(entity) { outputs.changes.append(entity) }
         let all = WatchedEntity(kind: replica.kind, entity: [])
         // Once for many commits of a turn.
-        if outputs.changes.last != all, watched.contains(all) { outputs.changes.append(all) }
+        if outputs.changes.last != all, watches.entities.contains(all) { outputs.changes.append(all) }
     }
 }

@@ -9,16 +9,15 @@ struct WaitingCallers {
     /// Answers that wait for a read round, in rounds.
     private(set) var rounds: Deque<ReadRound> = []
     /// Answers whose round is confirmed and whose log index is not yet committed.
-    var confirmed: [HeldAnswer] = []
+    private(set) var confirmed: [UnconfirmedAnswer] = []
+    private var lastRound: UInt64 = 0
     /// Requests that wait until an entity or an idempotency key is loaded from the journal.
     private(set) var parked: [LoadRequest: [Pending]] = [:]
     /// The loads that the journal has not been asked for yet.
     private var loadsWanted: [LoadRequest] = []
-    /// Requests that wait for a leader, or for the end of a hold.
+    /// Requests that wait for a leader, or for the end of a backup's fence.
     private(set) var queue: [Pending] = []
     private(set) var queueBytes = 0
-    /// Set while a backup holds the shard.
-    var hold: Hold?
 
     // MARK: For a commit
 
@@ -60,30 +59,40 @@ struct WaitingCallers {
     // MARK: For proof that the replica leads
 
     /// Adds an answer to the round that is not sent yet; false if there is none.
-    mutating func joinRound(_ answer: HeldAnswer) -> Bool {
+    mutating func joinRound(_ answer: UnconfirmedAnswer) -> Bool {
         guard let last = rounds.indices.last, rounds[last].isOpen else { return false }
         rounds[last].answers.append(answer)
         return true
     }
 
-    mutating func beginRound(_ token: UInt64, _ answer: HeldAnswer) {
-        rounds.append(ReadRound(token: token, answers: [answer], isOpen: true))
+    /// - Returns: the round's token.
+    mutating func beginRound(_ answer: UnconfirmedAnswer) -> UInt64 {
+        lastRound += 1
+        rounds.append(ReadRound(token: lastRound, answers: [answer], isOpen: true))
+        return lastRound
+    }
+
+    mutating func confirm(_ answers: [UnconfirmedAnswer]) { confirmed += answers }
+
+    mutating func takeConfirmed() -> [UnconfirmedAnswer] {
+        defer { confirmed = [] }
+        return confirmed
     }
 
     mutating func closeRound() { if let last = rounds.indices.last { rounds[last].isOpen = false } }
 
-    mutating func endRound(_ token: UInt64) -> [HeldAnswer]? {
+    mutating func endRound(_ token: UInt64) -> [UnconfirmedAnswer]? {
         rounds.firstIndex { $0.token == token }.map { rounds.remove(at: $0).answers }
     }
 
-    mutating func takeAnswers() -> [HeldAnswer] {
+    mutating func takeAnswers() -> [UnconfirmedAnswer] {
         defer { (rounds, confirmed) = ([], []) }
         return rounds.flatMap(\.answers) + confirmed
     }
 
-    mutating func takeAnswers(arrivedBefore oldest: Instant) -> [HeldAnswer] {
-        var expired: [HeldAnswer] = []
-        func isExpired(_ answer: HeldAnswer) -> Bool {
+    mutating func takeAnswers(arrivedBefore oldest: Instant) -> [UnconfirmedAnswer] {
+        var expired: [UnconfirmedAnswer] = []
+        func isExpired(_ answer: UnconfirmedAnswer) -> Bool {
             guard answer.arrived < oldest else { return false }
             expired.append(answer)
             return true
@@ -150,69 +159,6 @@ struct WaitingCallers {
     }
 }
 
-/// A caller's request on its way.
-struct Pending {
-    var request: Request
-    var origin: Origin
-    var hops: UInt8
-    var arrived: Instant
-    /// It has waited for something to be loaded.
-    var wasParked = false
-    /// The result of its trial in a forked copy.
-    var trial = Trial.none
-    /// The shard's work item that it completes; only the shard's owner may decide it.
-    var work: UInt64?
-}
-
-/// Who gets the answer, and how much the waiting request counts against the node's limits.
-struct Origin: Hashable {
-    enum Caller: Hashable {
-        case client(ClientID, correlation: UInt64)
-        case peer(NodeID, id: UInt64)
-        case local(UInt64)
-        /// This node's report to the directory.
-        case announcement
-        /// The shard of this group: it sent a message to another entity, or a command that completes a work item.
-        case work(GroupID, UInt64, isDelivery: Bool)
-        /// The owner of this group, which compares the replicas' states, asks about the one on this node.
-        case comparison(GroupID, NodeID)
-        /// This node, which rebuilds the group's states that other code made.
-        case renewal(GroupID)
-        /// The engine itself: the answer is dropped.
-        case none
-    }
-
-    var caller: Caller
-    /// Of the request, and of an answer that is not sent yet; included in `Engine.pendingBytes`.
-    var bytes = 0
-    /// Another node has a copy of the command that may still take effect, so the answer must not say that nothing
-    /// happened.
-    var isDoubtful = false
-    /// How often it was moved from one node to another.
-    var reroutes: UInt8 = 0
-
-    static func client(_ client: ClientID, correlation: UInt64) -> Origin {
-        Origin(caller: .client(client, correlation: correlation))
-    }
-    static func peer(_ peer: NodeID, id: UInt64) -> Origin { Origin(caller: .peer(peer, id: id)) }
-    static func local(_ token: UInt64) -> Origin { Origin(caller: .local(token)) }
-    static func work(_ group: GroupID, _ id: UInt64, isDelivery: Bool) -> Origin {
-        Origin(caller: .work(group, id, isDelivery: isDelivery))
-    }
-    static let announcement = Origin(caller: .announcement)
-    static let none = Origin(caller: .none)
-
-    var isPeer: Bool { if case .peer = caller { true } else { false } }
-
-    /// Whether a caller waits; the engine's own requests do not count.
-    var isCounted: Bool {
-        switch caller {
-        case .client, .peer, .local: true
-        case .work, .comparison, .renewal, .announcement, .none: false
-        }
-    }
-}
-
 struct Waiter {
     var index: LogIndex
     var term: Term
@@ -222,7 +168,7 @@ struct Waiter {
 
 /// A refusal, a reply without events or a query's answer. It is sent only once the state that it was decided on is
 /// committed and this node is known to have led after the request arrived.
-struct HeldAnswer {
+struct UnconfirmedAnswer {
     var after: LogIndex
     /// The term of the answer. In another term, the entry at `after` may be a different one.
     var term: Term
@@ -241,7 +187,7 @@ struct HeldAnswer {
 /// Reads that share one leadership check.
 struct ReadRound {
     var token: UInt64
-    var answers: [HeldAnswer]
+    var answers: [UnconfirmedAnswer]
     /// Whether reads may still join: until the round's messages are sent.
     var isOpen: Bool
 }

@@ -10,8 +10,9 @@ internal import HoldfastShards
 /// second of which ran nothing else. Without proof it is tried again, and then refused as *not committed* (hazard
 /// weak-evidence).
 ///
-/// The engine asks `wasRunning` and `mayHaveRun` before it executes anything, passes to `test` what needs a trial, and
-/// acts on the `Verdict`.
+/// Before it executes anything, the engine asks `wasRunning` and `mayHaveRun`, passes to `test` what needs a trial, and
+/// acts on the `Verdict`. It brackets each execution with `willRun` and `didRun`, which leave its name in a file that
+/// the next process reads.
 final class CrashGuard {
     /// What was running in processes that ended: known for certain.
     var suspects = Suspects()
@@ -19,9 +20,11 @@ final class CrashGuard {
     private var lost = LostProcesses()
     private var trials = Trials()
     /// Names each execution for the next process of this node.
-    let mark: (any ExecutionMark)?
+    private let mark: (any ExecutionMark)?
     /// What the last process of this node was executing when it ended, if anything.
-    let lastExecution: LastExecution?
+    private let lastExecution: LastExecution?
+    /// Peers that have announced an orderly end.
+    private var leaving: Set<NodeID> = []
     private let broken: BrokenRules
 
     private struct Trials {
@@ -76,7 +79,39 @@ final class CrashGuard {
         if let lastExecution { suspects.insert(lastExecution.execution, lastExecution.request, now: now) }
     }
 
+    // MARK: What is running
+
+    @inline(__always)
+    func willRun(_ command: borrowing EntityCommand) {
+        mark?.begin(
+            .command, kind: command.kind, entity: command.entity, name: command.name, payload: command.payload,
+            request: command.request)
+    }
+
+    @inline(__always)
+    func willRun(_ query: borrowing EntityQuery) {
+        mark?.begin(
+            .query, kind: query.kind, entity: query.entity, name: query.name, payload: query.payload, request: nil)
+    }
+
+    @inline(__always)
+    func willLoad(_ entity: [UInt8], of kind: String) {
+        mark?.begin(.load, kind: kind, entity: entity, name: "", payload: [], request: nil)
+    }
+
+    @inline(__always)
+    func didRun(_ wasExecuted: Bool = true) { mark?.end(wasExecuted: wasExecuted) }
+
+    /// Removes the names of erased entities from the file.
+    func forget(where isErased: (_ entity: [UInt8]) -> Bool) { mark?.forget(where: isErased) }
+
     // MARK: What needs a trial
+
+    /// The entity whose load ended the last process, if it is of this kind. Recovery must not load it again.
+    func unsafeToLoad(of kind: String) -> Set<[UInt8]> {
+        guard let last = lastExecution?.execution, last.step == .load, last.kind == kind else { return [] }
+        return [last.entity]
+    }
 
     /// Whether a process that ended is known to have been executing this.
     @inline(__always)
@@ -249,7 +284,12 @@ final class CrashGuard {
     // MARK: Lost processes
 
     /// The process of `peer` is gone or silent, perhaps because of what it executed.
-    func lost(_ peer: NodeID, start: UInt64, now: Instant) { lost.insert(peer, start: start, now: now) }
+    /// - Returns: false if it had announced its end.
+    func lost(_ peer: NodeID, start: UInt64, now: Instant) -> Bool {
+        guard !leaving.contains(peer) else { return false }
+        lost.insert(peer, start: start, now: now)
+        return true
+    }
 
     /// A process that had this request has ended, perhaps because of it.
     func lost(_ request: Request, now: Instant) {
@@ -277,8 +317,9 @@ final class CrashGuard {
         case .started(let last):
             if let last { suspects.insert(last, nil, now: now) }
             lost.remove(peer)
+            leaving.remove(peer)
         case .suspect(let execution): suspects.insert(.execution(execution), now: now)
-        case .leaving: break
+        case .leaving: leaving.insert(peer)
         }
     }
 

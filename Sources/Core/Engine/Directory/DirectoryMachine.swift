@@ -1,6 +1,8 @@
 internal import HoldfastDirectory
+internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastRaft
 internal import HoldfastShards
 
 /// The directory's state machine, which every member runs: for group 0 what `ShardMachine` is for a shard.
@@ -81,10 +83,127 @@ struct DirectoryMachine {
 
     func encoded() -> [UInt8] { Self.encode(committed) }
 
-    private static func encode(_ value: some Encodable) -> [UInt8] {
+    static func encode(_ value: some Encodable) -> [UInt8] {
         do { return try JSON.encode(value) } catch {
             // Numbers, text and lists of them always encode.
             preconditionFailure("the directory cannot be written as JSON: \(error)")
         }
     }
+}
+
+/// Answers requests about the cluster, and decides changes of the directory.
+extension Engine {
+    func dispatch(_ pending: Pending, _ request: ClusterRequest) {
+        switch request {
+        case .shardMap:
+            // A node that is not in the directory it knows has an old directory, and may not know any kinds.
+            let isMember = directory?.member(node) != nil
+            respond(to: pending.origin, isMember ? .json(clusterMap()) : .failed(.joining))
+        case .openSession:
+            respond(to: pending.origin, .failed(RequestFailure(.invalid, .malformed, "sessions need not be opened")))
+        case .replica(let inquiry): dispatch(pending, inquiry)
+        case .status, .directory:
+            guard let replica = directoryReplica else { return respond(to: pending.origin, .failed(.noOwner)) }
+            if replica.servingTerm == nil {
+                if let leader = replica.raft.leader, leader != node {
+                    return forward(pending, to: .directory)
+                }
+                return enqueue(pending, in: replica)
+            }
+            // A founder that has not yet written its first entry knows nothing about a cluster.
+            guard replica.directory!.newest.isFounded || pending.origin.caller == .announcement else {
+                return enqueue(pending, in: replica)
+            }
+            answerAsCoordinator(pending, request, replica)
+        }
+    }
+
+    private func answerAsCoordinator(_ pending: Pending, _ request: ClusterRequest, _ replica: Replica) {
+        guard case .directory(let body) = request else {
+            guard let status = clusterStatus() else { return respond(to: pending.origin, .failed(.noOwner)) }
+            return respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
+        }
+        do {
+            decide(try JSON.decode(DirectoryCommand.self, from: body), pending, replica)
+        } catch {
+            respond(
+                to: pending.origin,
+                .failed(RequestFailure(.invalid, .malformed, "the directory command cannot be read: \(error)")))
+        }
+    }
+
+    /// Proposes a change of the directory; the caller gets the map as it is then.
+    func decide(_ command: DirectoryCommand, _ pending: Pending, _ replica: Replica) {
+        do throws(DirectoryRefusal) {
+            try checkReaders(of: command, replica.directory!.newest)
+            guard
+                let decision = try replica.directory!.decide(
+                    command, wall: wall, format: settings.formats.upperBound,
+                    runs: { [self] kind, peer in runs(kind, on: peer) })
+            else {
+                // Nothing to do, judging by a state that may not be committed yet.
+                return respondOnceConfirmed(
+                    .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
+            }
+            switch replica.raft.propose(.record, decision.payload, into: &replica.outputs) {
+            case .appended(let index, let term):
+                replica.directory!.proposed(decision.state, at: index)
+                replica.callers.wait(forEntry: index, term, pending)
+                touch(replica)
+            case .overloaded: respond(to: pending.origin, .failed(.overloaded))
+            case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
+            }
+        } catch {
+            // Refused on the basis of a state that may not be committed yet. The answer waits for the commit, as a node
+            // may end because of it.
+            let failure = RequestFailure(.invalid, Failure.Code(error.code), error.message)
+            respondOnceConfirmed(.failed(failure), after: replica.directory!.newestIndex, for: pending, in: replica)
+        }
+    }
+
+    /// A format is finalized only when every member is up and can read it: a committed entry that a member cannot read
+    /// ends that member.
+    private func checkReaders(of command: DirectoryCommand, _ directory: DirectoryState) throws(DirectoryRefusal) {
+        guard case .finalizeFormat(let floor) = command, floor > max(directory.formatFloor, FormatVersion.oldest) else {
+            return
+        }
+        var holdouts: [String] = []
+        for member in directory.members where member.id != node && member.status != .removed {
+            guard let link = peers[member.id], link.isConnected, !link.isSuspected else {
+                holdouts.append("node \(member.id) is away")
+                continue
+            }
+            if UInt32(link.version) < floor { holdouts.append("node \(member.id) runs an older program") }
+        }
+        guard !holdouts.isEmpty else { return }
+        throw DirectoryRefusal(
+            .formatHoldout,
+            "format \(floor) cannot be finalized: \(holdouts.joined(separator: ", ")). Upgrade what is older, and start or remove what is away"
+        )
+    }
+
+    /// Raises the floor of a cluster that still has the format of release 0.1, which this program does not write. Members
+    /// that run release 0.2 then write the newer format too.
+    func migrateFormat() {
+        guard let directory, directory.isFounded, directory.formatFloor < FormatVersion.oldest else { return }
+        let command = DirectoryMachine.encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.oldest))
+        dispatch(Pending(request: .cluster(.directory(command)), origin: .none, hops: 0, arrived: now))
+    }
+
+    // MARK: Documents
+
+    func clusterMap() -> ClusterMap {
+        let replica = directoryReplica
+        let directory = replica?.directory?.newest ?? DirectoryState()
+        let owners = directory.shards.map { record -> UInt32 in
+            if let replica = self.replica(record.group) { return replica.raft.leader?.rawValue ?? 0 }
+            if let standing = coordinator.standings[record.group] { return standing.report.leader.rawValue }
+            return router.hints[record.group]?.rawValue ?? record.preferredLeader?.rawValue ?? 0
+        }
+        return ClusterMap(
+            cluster: cluster, node: node, directoryIndex: replica?.applied.rawValue ?? 0,
+            members: directory.members, kinds: directory.kinds, owners: owners,
+            pausedEffects: directory.pausedEffects)
+    }
+
 }

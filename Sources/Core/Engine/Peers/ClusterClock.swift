@@ -12,23 +12,25 @@ struct ClusterClock {
 
     init(_ time: WallTime) { self.time = time }
 
-    /// - Parameter own: what this node's wall clock says.
-    mutating func read(now: Instant, own: WallTime, peers: Peers, settings: EngineSettings) {
-        guard peers.addresses.count > 1 else { return time = own }
+    /// - Parameters:
+    ///   - own: what this node's wall clock says.
+    ///   - members: the size of the cluster.
+    mutating func read(now: Instant, own: WallTime, peers: Peers, members: Int, settings: EngineSettings) {
+        guard members > 2 else { return time = own }
         if median.map({ now - $0.at >= settings.tickInterval }) ?? true {
-            median = (now, Self.median(of: own, peers, now, settings.clockInterval))
+            median = (now, Self.median(of: own, peers, members, now, settings.clockInterval))
         }
         time = median!.time + (now - median!.at)
     }
 
     private static func median(
-        of own: WallTime, _ peers: Peers, _ now: Instant, _ interval: Span
+        of own: WallTime, _ peers: Peers, _ members: Int, _ now: Instant, _ interval: Span
     ) -> WallTime {
         var readings = [own]
-        for link in peers.links {
+        for link in peers.all {
             if let reading = link.time(now: now, interval: interval) { readings.append(reading) }
         }
-        guard readings.count > (peers.addresses.count + 1) / 2 else { return own }
+        guard readings.count > members / 2 else { return own }
         readings.sort()
         return readings[(readings.count - 1) / 2]
     }
@@ -38,13 +40,5 @@ struct ClusterClock {
         guard now - lastTold >= interval else { return false }
         lastTold = now
         return true
-    }
-}
-
-extension PeerLink {
-    /// The current time of its clock; nil without a recent reading.
-    func time(now: Instant, interval: Span) -> WallTime? {
-        guard let clock, now - clock.at <= interval * 5 / 2 else { return nil }
-        return clock.wall + (now - clock.at)
     }
 }

@@ -1,56 +1,268 @@
-internal import HoldfastPrimitives
+internal import HoldfastDirectory
+internal import HoldfastEntities
+public import HoldfastPrimitives
+internal import HoldfastRaft
+import HoldfastShards
 
-/// The other nodes, as this one knows them.
+/// The other nodes: decides who is reachable, and gathers the messages for each into frames.
 struct Peers {
-    private var byID: [NodeID: PeerLink] = [:]
+    private var byID: [NodeID: PeerState] = [:]
     /// Their ids, sorted.
     private(set) var order: [NodeID] = []
-    /// What they said in handshakes, including starts that the directory may not know yet.
-    var identities: [NodeID: KnownPeer] = [:]
-    /// The other members' addresses as last reported to the shell.
-    var addresses: [EngineOutputs.PeerAddress] = []
 
-    subscript(peer: NodeID) -> PeerLink? { byID[peer] }
-    var links: some Collection<PeerLink> { byID.values }
+    subscript(peer: NodeID) -> PeerState? { byID[peer] }
+    var all: some Collection<PeerState> { byID.values }
     var connected: [NodeID] { order.filter { byID[$0]!.isConnected } }
 
-    mutating func add(_ peer: NodeID) {
-        byID[peer] = PeerLink()
+    /// The node's state, created if missing.
+    @discardableResult
+    mutating func add(_ peer: NodeID) -> PeerState {
+        if let known = byID[peer] { return known }
+        let state = PeerState()
+        byID[peer] = state
         order = byID.keys.sorted()
+        return state
     }
 
     /// Whether the node is connected and not silent.
     func isInReach(_ peer: NodeID) -> Bool { byID[peer].map { $0.isConnected && !$0.isSuspected } ?? false }
 }
 
-/// Another node: what waits to be sent to it, and when it was last heard.
-final class PeerLink {
-    var isConnected = false
-    var startCounter: UInt64 = 0
+/// Another node: when it was last heard, what it has said of itself, and what waits to be sent to it.
+final class PeerState {
+    private(set) var isConnected = false
+    private(set) var startCounter: UInt64 = 0
     /// The wire protocol's version; the oldest until a stream is up.
-    var version = UInt16(FormatVersion.oldest)
+    private(set) var version = UInt16(FormatVersion.oldest)
+    /// When the last message from it arrived, and since when they have arrived without a gap.
+    private(set) var lastHeard: Instant?
+    private(set) var heardSince: Instant?
+    /// Whether it is connected and silent.
+    private(set) var isSuspected = false
+
     /// The kinds that its program runs; nil until reported.
-    var kinds: Set<String>?
+    private(set) var kinds: Set<String>?
     /// Code versions above 1, by kind.
-    var versions: [String: UInt32] = [:]
-    /// When the last message from it arrived; nil if none ever has.
-    var lastHeard: Instant?
+    private(set) var versions: [String: UInt32] = [:]
     /// The last reading of its clock, and when it arrived.
-    var clock: (wall: WallTime, at: Instant)?
-    /// Since when messages have arrived without a gap.
-    var heardSince: Instant?
-    var lastSent: Instant = .zero
-    /// Whether the groups know that it is silent.
-    var isSuspected = false
+    fileprivate var clock: (wall: WallTime, at: Instant)?
+    /// When it last reported an impaired disk.
+    fileprivate var saidImpaired: Instant?
     /// The highest number of a request that it forwarded. Numbers grow, so a lower or equal one is a duplicate.
-    var newestForward: UInt64 = 0
-    /// Whether it announced that its process is about to end.
-    var hasLeft = false
-    /// When it last reported an impaired disk; nil if never.
-    var saidImpaired: Instant?
+    fileprivate var newestForward: UInt64 = 0
+
     // Unchecked: as in `Engine`.
-    @exclusivity(unchecked) var main = ByteWriter(reserving: 0)
-    var bulk = ByteWriter(reserving: 0)
+    @exclusivity(unchecked) private(set) var main = ByteWriter(reserving: 0)
+    private var bulk = ByteWriter(reserving: 0)
     /// Frames closed because they were full.
-    @exclusivity(unchecked) var closed: [(bytes: [UInt8], isBulk: Bool)] = []
+    @exclusivity(unchecked) private var closed: [(bytes: [UInt8], isBulk: Bool)] = []
+    private var lastSent: Instant = .zero
+
+    /// - Returns: whether this is another process than the last one.
+    func connected(startCounter start: UInt64, version: UInt16) -> Bool {
+        let isRestarted = startCounter != 0 && startCounter != start
+        (startCounter, self.version, isConnected) = (max(start, startCounter), version, true)
+        if isRestarted { kinds = nil }
+        return isRestarted
+    }
+
+    func disconnected() {
+        (isConnected, heardSince, closed) = (false, nil, [])
+        main.removeAll()
+        bulk.removeAll()
+    }
+
+    /// - Returns: whether it was suspected until now.
+    func heard(now: Instant) -> Bool {
+        // One of the two streams may have been replaced unnoticed. A message proves that the peer is there.
+        (lastHeard, isConnected) = (now, true)
+        if heardSince == nil { heardSince = now }
+        defer { isSuspected = false }
+        return isSuspected
+    }
+
+    /// - Returns: whether it is suspected from now on.
+    func suspect(ifSilentFor timeout: Span, now: Instant) -> Bool {
+        guard isConnected, !isSuspected, let lastHeard, now - lastHeard > timeout else { return false }
+        (isSuspected, heardSince) = (true, nil)
+        return true
+    }
+
+    /// This process was paused: the silence says nothing about the peer.
+    func resumed(now: Instant) { if isConnected { lastHeard = now } }
+
+    /// - Parameter list: as in `PeerMessage.kinds`.
+    func runs(_ list: [String]) {
+        kinds = Set(list.filter { !$0.contains(":") })
+        versions = [:]
+        for parts in list.map({ $0.split(separator: ":") }) where parts.count == 2 {
+            versions[String(parts[0])] = UInt32(parts[1])
+        }
+    }
+
+    /// The current time of its clock; nil without a recent reading.
+    func time(now: Instant, interval: Span) -> WallTime? {
+        guard let clock, now - clock.at <= interval * 5 / 2 else { return nil }
+        return clock.wall + (now - clock.at)
+    }
+
+    /// A report counts for twice the interval, as the next may be late; not forever, as its withdrawal may be lost.
+    func isImpaired(now: Instant, interval: Span) -> Bool { saidImpaired.map { now - $0 <= interval * 2 } ?? false }
+
+    func needsPulse(now: Instant, interval: Span) -> Bool { now - lastSent >= interval && main.count == 0 }
+
+    func write(_ message: PeerMessage, isBulk: Bool, frameBytesMax: Int) {
+        if isBulk { bulk.write(message) } else { main.write(message) }
+        if (isBulk ? bulk : main).count >= frameBytesMax { closeFrame(isBulk: isBulk) }
+    }
+
+    func takeFrames(for peer: NodeID, now: Instant, into frames: inout [EngineOutputs.PeerFrame]) {
+        closeFrame(isBulk: false)
+        closeFrame(isBulk: true)
+        guard !closed.isEmpty else { return }
+        for frame in closed {
+            frames.append(EngineOutputs.PeerFrame(to: peer, bytes: frame.bytes, isBulk: frame.isBulk))
+        }
+        closed.removeAll(keepingCapacity: true)
+        lastSent = now
+    }
+
+    private func closeFrame(isBulk: Bool) {
+        if isBulk, bulk.count > 0 {
+            closed.append((bulk.bytes, true))
+            bulk = ByteWriter(reserving: 0)
+        } else if !isBulk, main.count > 0 {
+            closed.append((main.bytes, false))
+            main = ByteWriter(reserving: 1_024)
+        }
+    }
+}
+
+/// Messages between this node's engine and others.
+extension Engine {
+    // MARK: Sending
+
+    /// Old entries for a follower that is far behind use the bulk stream, so that heartbeats do not wait.
+    func send(_ message: Message, of group: GroupID, to peer: NodeID, isBulk: Bool = false) {
+        post(.raft(group, message), to: peer, isBulk: isBulk)
+    }
+
+    func post(_ message: PeerMessage, to peer: NodeID, isBulk: Bool = false) {
+        guard let link = peers[peer], link.isConnected else { return }
+        link.write(message, isBulk: isBulk, frameBytesMax: settings.frameBytesMax)
+    }
+
+    func broadcast(_ message: PeerMessage) {
+        for peer in peers.order { post(message, to: peer) }
+    }
+
+    func closeFrames() {
+        for peer in peers.order { peers[peer]?.takeFrames(for: peer, now: now, into: &outputs.frames) }
+        clients.takeFrames(into: &outputs.clientFrames)
+    }
+
+    // MARK: Connections
+
+    /// A stream to `peer` is up. Messages on an earlier stream may be lost.
+    ///
+    /// - Parameter version: the wire protocol's version on this stream.
+    public func peerConnected(_ peer: NodeID, startCounter: UInt64, version: UInt16) {
+        let link = peers.add(peer)
+        let isRestarted = link.connected(startCounter: startCounter, version: version)
+        hear(peer)
+        post(.kinds(ownKinds), to: peer)
+        if isRestarted { loseForwarded(to: peer) }
+        crashGuard.reached(peer, start: link.startCounter)
+        for replica in replicas {
+            // A restarted process does not lead what its predecessor led.
+            if isRestarted, replica.raft.leader == peer {
+                step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
+            }
+            step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
+            tellCheckpoint(of: replica)
+        }
+        for word in crashGuard.introduction(now: now) { post(.word(word), to: peer) }
+        reporter.repeatAll()
+    }
+
+    /// The connection to `peer` broke, so its process is probably gone: this node's groups stand for election soon.
+    public func peerDisconnected(_ peer: NodeID) {
+        guard let link = peers[peer] else { return }
+        lost(peer)
+        link.disconnected()
+        loseForwarded(to: peer)
+        abandonReads(.notLeader) { read in
+            if case .peer(peer, _) = read.origin.caller { true } else { false }
+        }
+        for replica in replicas {
+            abandonSending(of: replica, to: peer)
+            step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
+        }
+    }
+
+    /// Suspects peers that are silent, and sends a pulse to those that would otherwise hear nothing: idle groups rely on
+    /// the pulse of their leader's process.
+    func watchPeers() {
+        for peer in peers.order where peers[peer]!.suspect(ifSilentFor: settings.peerTimeout, now: now) {
+            lost(peer)
+            notice("hears nothing from a connected node", node: peer)
+            for replica in replicas {
+                step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
+            }
+            reroute(isOf: { $0.to == peer }, after: .afterLoss)
+        }
+        for peer in peers.order where peers[peer]!.needsPulse(now: now, interval: settings.pulseInterval) {
+            post(.pulse(isImpaired: disk.isImpaired), to: peer)
+        }
+        if clock.isTellingDue(now: now, interval: settings.clockInterval) { broadcast(.clock(wall)) }
+    }
+
+    /// Whether a peer may lead a group: it is reachable, and its disk works.
+    func isFit(_ peer: NodeID) -> Bool {
+        peers.isInReach(peer) && !peers[peer]!.isImpaired(now: now, interval: settings.impairmentInterval)
+    }
+
+    private func hear(_ peer: NodeID) {
+        let link = peers.add(peer)
+        guard link.heard(now: now) else { return }
+        crashGuard.reached(peer, start: link.startCounter)
+        for replica in replicas {
+            step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
+        }
+    }
+
+    // MARK: Receiving
+
+    /// A frame from another node.
+    /// - Throws: if the bytes are malformed; messages before that were handled.
+    public func received(_ frame: [UInt8], from peer: NodeID) throws(MalformedBytes) {
+        hear(peer)
+        var reader = ByteReader(frame)
+        while !reader.isAtEnd { take(try reader.readPeerMessage(), from: peer) }
+    }
+
+    private func take(_ message: PeerMessage, from peer: NodeID) {
+        switch message {
+        case .raft(let group, let message):
+            guard let replica = replica(group) else { return }
+            if case .snapshot(let offer) = message, !isStaged(offer, in: replica) { return }
+            step(replica) { raft, outputs in raft.receive(message, from: peer, now: now, into: &outputs) }
+        case .pulse(let isImpaired): peers[peer]!.saidImpaired = isImpaired ? now : nil
+        case .forward(let id, let hops, let request):
+            guard id > peers[peer]?.newestForward ?? 0 else { return }
+            peers[peer]?.newestForward = id
+            admit(Pending(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
+        case .reply(let id, let response): forwardedReply(id, response, from: peer)
+        case .kinds(let kinds): peers[peer]?.runs(kinds)
+        case .clock(let wall): peers[peer]?.clock = (wall, now)
+        case .report(let standings): coordinator.heard(standings)
+        case .order(let order): obey(order)
+        case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
+        case .checkpointProgress(let group, let index, let bytes):
+            checkpointProgressed(group, at: peer, index: index, bytes: bytes)
+        case .checkpointHeld(let group, let index): replica(group)?.checkpoints.note(index, heldBy: peer)
+        case .word(let word): crashGuard.heard(word, from: peer, now: now)
+        }
+    }
+
 }

@@ -105,3 +105,280 @@ final class Document {
 
 /// Cached, as the metadata of a generic type is looked up in a table.
 let byteArrayType = ObjectIdentifier([UInt8].self)
+
+extension Document {
+    func isNull(at index: Int) -> Bool { tokens[index].kind == .null }
+
+    func bool(at index: Int) throws -> Bool {
+        switch tokens[index].kind {
+        case .isTrue: return true
+        case .isFalse: return false
+        default: throw mismatch(Bool.self, "true or false", at: index)
+        }
+    }
+
+    func string(at index: Int) throws -> String {
+        switch tokens[index].kind {
+        case .string, .escapedString: return text(at: index)
+        default: throw mismatch(String.self, "a string", at: index)
+        }
+    }
+
+    /// Exact: digit by digit, never through a `Double`. `10.0` and `1e1` are ten (JSON Schema §6.3).
+    func integer<Value: FixedWidthInteger>(_: Value.Type, at index: Int) throws -> Value {
+        let token = tokens[index]
+        guard token.kind == .integer else { return try written(Value.self, token, at: index) }
+        if token.length <= 18 {
+            var position = Int(token.offset)
+            let end = position &+ Int(token.length)
+            let isNegative = bytes[position] == ASCII.minus
+            if isNegative { position &+= 1 }
+            var magnitude: Int64 = 0
+            while position < end {
+                magnitude = magnitude &* 10 &+ Int64(bytes[position] &- ASCII.zero)
+                position &+= 1
+            }
+            if let value = Value(exactly: isNegative ? 0 &- magnitude : magnitude) { return value }
+        } else if let value = longInteger(Value.self, token) {
+            return value
+        }
+        throw outOfRange(Value.self, at: index)
+    }
+
+    /// An integer that is written with a fraction or an exponent.
+    private func written<Value: FixedWidthInteger>(_: Value.Type, _ token: Token, at index: Int) throws -> Value {
+        guard token.kind == .fraction else { throw mismatch(Value.self, "an integer", at: index) }
+        guard let number = Decimal(bytes[token.range]) else { throw outOfRange(Value.self, at: index) }
+        guard number.isWhole else { throw mismatch(Value.self, "an integer", at: index) }
+        guard let value = number.integer(Value.self) else { throw outOfRange(Value.self, at: index) }
+        return value
+    }
+
+    /// An integer with so many digits that it may overflow.
+    private func longInteger<Value: FixedWidthInteger>(_: Value.Type, _ token: Token) -> Value? {
+        var digits = bytes[token.range]
+        let isNegative = digits.first == ASCII.minus
+        if isNegative { digits.removeFirst() }
+        var value: Value = 0
+        for byte in digits {
+            let digit = Value(truncatingIfNeeded: byte &- ASCII.zero)
+            let (product, isProductOver) = value.multipliedReportingOverflow(by: 10)
+            let (sum, isSumOver) =
+                isNegative ? product.subtractingReportingOverflow(digit) : product.addingReportingOverflow(digit)
+            if isProductOver || isSumOver { return nil }
+            value = sum
+        }
+        return value
+    }
+
+    func double(at index: Int) throws -> Double {
+        let token = tokens[index]
+        guard token.kind == .integer || token.kind == .fraction else {
+            throw mismatch(Double.self, "a number", at: index)
+        }
+        guard let value = Double(numberText(token)), value.isFinite else { throw outOfRange(Double.self, at: index) }
+        return value
+    }
+
+    /// Parsed from the text: through a `Double` it would be rounded twice.
+    func float(at index: Int) throws -> Float {
+        let token = tokens[index]
+        guard token.kind == .integer || token.kind == .fraction else {
+            throw mismatch(Float.self, "a number", at: index)
+        }
+        guard let value = Float(numberText(token)), value.isFinite else { throw outOfRange(Float.self, at: index) }
+        return value
+    }
+
+    private func numberText(_ token: Token) -> String {
+        bytes.withUnsafeBufferPointer { String(decoding: $0[token.range], as: UTF8.self) }
+    }
+
+    /// A fast path for an array of numbers from 0 to 255.
+    func byteArray(at index: Int) throws -> [UInt8] {
+        let token = tokens[index]
+        guard token.kind == .array else { throw mismatch([UInt8].self, "an array of numbers", at: index) }
+        var values: [UInt8] = []
+        values.reserveCapacity(Int(token.extra))
+        for element in index + 1..<index + 1 + Int(token.extra) {
+            values.append(try integer(UInt8.self, at: element))
+        }
+        return values
+    }
+
+    /// Throws if there is a member that the decoded type did not read, as it would be lost silently.
+    func requireAllRead() throws(JSONError) {
+        guard let member = unread(in: 0) else { return }
+        throw JSONError(
+            .unknownMember, "is not known", path: PathKey.text(path(to: member)), offset: Int(tokens[member].offset))
+    }
+
+    /// The first such member's key. As deep as the document, which the scanner has bounded.
+    private func unread(in index: Int) -> Int? {
+        let token = tokens[index]
+        guard !token.isRead, token.kind == .object || token.kind == .array else { return nil }
+        var next = index + 1
+        while next < Int(token.next) {
+            if token.kind == .object {
+                guard tokens[next].isRead else { return next }
+                next += 1
+            }
+            if let member = unread(in: next) { return member }
+            next = Int(tokens[next].next)
+        }
+        return nil
+    }
+
+    /// The steps from the root to the token at `index`, computed on demand.
+    func path(to index: Int) -> [PathKey] {
+        var path: [PathKey] = []
+        var container = 0
+        while container < index {
+            var child = container + 1
+            var element = 0
+            let isObject = tokens[container].kind == .object
+            while true {
+                let value = isObject ? child + 1 : child
+                // A key has the path of its value.
+                if index < Int(tokens[value].next) {
+                    path.append(isObject ? PathKey(stringValue: text(at: child)) : PathKey(intValue: element))
+                    container = index == child ? index : value
+                    break
+                }
+                child = Int(tokens[value].next)
+                element += 1
+            }
+        }
+        return path
+    }
+
+    /// The token at the end of `path`, or as far along it as the document goes.
+    private func token(at path: [any CodingKey]) -> Int {
+        var index = 0
+        for key in path {
+            switch tokens[index].kind {
+            case .object:
+                guard let value = member(key.stringValue, of: index) else { return index }
+                index = value
+            case .array:
+                guard let wanted = key.intValue, (0..<Int(tokens[index].extra)).contains(wanted) else { return index }
+                index += 1
+                for _ in 0..<wanted { index = Int(tokens[index].next) }
+            default: return index
+            }
+        }
+        return index
+    }
+
+    func mismatch(_ type: any Any.Type, _ expected: String, at index: Int) -> DecodingError {
+        let error = error(.typeMismatch, "expected \(expected), found \(tokens[index].name)", at: index)
+        return isNull(at: index)
+            ? .valueNotFound(type, context(error, index)) : .typeMismatch(type, context(error, index))
+    }
+
+    func invalid(_ reason: String, at index: Int) -> DecodingError {
+        .dataCorrupted(context(error(.invalidValue, reason, at: index), index))
+    }
+
+    func outOfRange(_ type: any Any.Type, at index: Int) -> DecodingError {
+        let number = PathKey.shown(String(decoding: bytes[tokens[index].range], as: UTF8.self))
+        return .dataCorrupted(
+            context(error(.outOfRange, "\(number) does not fit \(range(of: type))", at: index), index))
+    }
+
+    func missing(_ key: some CodingKey, of object: Int) -> DecodingError {
+        let error = JSONError(
+            .missing, "is missing", path: PathKey.text(path(to: object) + [PathKey(stringValue: key.stringValue)]),
+            offset: Int(tokens[object].offset))
+        return .keyNotFound(key, context(error, object))
+    }
+
+    /// Notes a failure if two of an object's keys, which are different texts, are the same `String`: as a `Dictionary`
+    /// they would be one, and one of the values would be lost.
+    func checkDictionaryKeys(of object: Int) {
+        var seen: Set<String> = []
+        var key = object + 1
+        while key < Int(tokens[object].next) {
+            let token = tokens[key]
+            if token.kind == .escapedString || bytes[token.range].contains(where: { $0 >= 0x80 }) {
+                let text = text(at: key)
+                if !seen.insert(text).inserted {
+                    let reason = "two keys of a dictionary are both `\(PathKey.shown(text))`, in different code points"
+                    failure = error(.duplicateKey, reason, at: key)
+                    return
+                }
+            }
+            key = Int(tokens[key + 1].next)
+        }
+    }
+
+    func missing(_ type: any Any.Type, element: Int, of array: Int) -> DecodingError {
+        let error = error(.missing, "has no element \(element)", at: array)
+        return .valueNotFound(type, context(error, array))
+    }
+
+    private func range(of type: any Any.Type) -> String {
+        func range<Value: FixedWidthInteger>(_ type: Value.Type) -> String { "\(Value.min)…\(Value.max)" }
+        if let type = type as? any FixedWidthInteger.Type { return range(type) }
+        return "a \(type)"
+    }
+
+    private func error(_ code: JSONError.Code, _ reason: String, at index: Int) -> JSONError {
+        JSONError(code, reason, path: PathKey.text(path(to: index)), offset: span(of: index).lowerBound)
+    }
+
+    private func context(_ error: JSONError, _ index: Int) -> DecodingError.Context {
+        DecodingError.Context(codingPath: path(to: index), debugDescription: error.reason, underlyingError: error)
+    }
+
+    /// Converts what `init(from:)` threw. Our own errors arrive wrapped in the standard library's, as types may catch
+    /// those.
+    func jsonError(for error: any Error) -> JSONError {
+        let context: DecodingError.Context
+        let code: JSONError.Code
+        switch error {
+        case let error as JSONError: return error
+        case DecodingError.typeMismatch(let type, let inner):
+            (code, context) = (.typeMismatch, inner)
+            if inner.debugDescription.hasPrefix("Invalid number of keys"),
+                let known = unknownCase(of: type, at: inner.codingPath)
+            {
+                return known
+            }
+        case DecodingError.valueNotFound(_, let inner): (code, context) = (.missing, inner)
+        case DecodingError.keyNotFound(_, let inner): (code, context) = (.missing, inner)
+        case DecodingError.dataCorrupted(let inner): (code, context) = (.invalidValue, inner)
+        default:
+            var known = self.error(.invalidValue, "\(error)", at: failedAt)
+            known.cause = error
+            return known
+        }
+        if let cause = context.underlyingError as? JSONError { return cause }
+        let index = token(at: context.codingPath)
+        return JSONError(
+            code, context.debugDescription, path: PathKey.text(context.codingPath), offset: span(of: index).lowerBound,
+            cause: error)
+    }
+
+    /// Replaces the synthesized message "Invalid number of keys found": the case is unknown to this program, or there
+    /// is more than one.
+    private func unknownCase(of type: any Any.Type, at path: [any CodingKey]) -> JSONError? {
+        let object = token(at: path)
+        guard tokens[object].kind == .object else { return nil }
+        return notOneCase(at: object, of: "\(type)")
+    }
+
+    /// - Parameter type: of the enumeration, if it is known.
+    func notOneCase(at object: Int, of type: String? = nil) -> JSONError {
+        var keys: [String] = []
+        var key = object + 1
+        while key < Int(tokens[object].next), keys.count < 3 {
+            keys.append("`\(PathKey.shown(text(at: key)))`")
+            key = Int(tokens[key + 1].next)
+        }
+        let found = keys.isEmpty ? "none" : keys.joined(separator: ", ")
+        return error(
+            .invalidValue, "expected one key that names a case\(type.map { " of \($0)" } ?? ""), found \(found)",
+            at: object)
+    }
+}

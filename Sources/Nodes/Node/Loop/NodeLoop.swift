@@ -42,9 +42,7 @@ final class NodeLoop {
     /// Callbacks for commits of entities.
     private var watchers: [WatchedEntity: [UInt64: () -> Void]] = [:]
     private var nextWatcher: UInt64 = 1
-    var keptCheckpoint: KeptCheckpoint?
-    /// Events that the journal is reading.
-    var tickets: [UInt64: ReadTicket] = [:]
+    private let reads: CallerReads
     /// From passing a batch to the journal until it is durable, in nanoseconds.
     private(set) var journalLatency = Histogram.latencies
     private(set) var hasStopped = false
@@ -65,6 +63,7 @@ final class NodeLoop {
         self.engine = engine
         self.journal = journal
         self.logger = logger
+        reads = CallerReads(journal: journal, loop: loop)
         calls = Calls(loop: loop, clock: clock, attemptTimeout: .seconds(6))
         calls.carrier = self
         // Runs for each request, so the clock is read only every fourth time. `unowned(unsafe)`, as the loop owns the
@@ -87,6 +86,13 @@ final class NodeLoop {
 
     func beginTurn() { engine.beginTurn(now: clock.now, wall: clock.wall) }
 
+    /// A whole turn of the engine.
+    func turn(_ body: (Engine) -> Void) {
+        beginTurn()
+        body(engine)
+        flush()
+    }
+
     private func tick() {
         watchdog.beat()
         turnEnd = clock.now + Self.turnMax
@@ -98,7 +104,7 @@ final class NodeLoop {
         engine.tick()
         flush()
         logLeaderships()
-        forgetCheckpoint()
+        reads.tick()
         if let onReady {
             if engine.isReady {
                 self.onReady = nil
@@ -176,12 +182,10 @@ final class NodeLoop {
         for load in outputs.entryLoads { self.load(load) }
         for load in outputs.checkpointLoads { self.load(load) }
         for arrival in outputs.checkpointArrivals { verify(arrival) }
-        for load in outputs.historyLoads { self.load(load) }
-        for load in outputs.shardLoads { self.load(load) }
-        for token in outputs.historiesAbandoned { tickets.removeValue(forKey: token)?.tear() }
+        for read in outputs.reads { begin(read) }
+        for token in outputs.readsAbandoned { reads.end(token) }
         for run in outputs.effects { perform(run) }
         for run in outputs.trials { rehearse(run) }
-        for load in outputs.inquiries { inquire(load) }
         for change in outputs.changes {
             guard let watchers = watchers[change] else { continue }
             for key in watchers.keys.sorted() { watchers[key]?() }
@@ -217,9 +221,7 @@ final class NodeLoop {
             guard !node.hasStopped else { return }
             switch result {
             case .success(let value):
-                node.beginTurn()
-                body(node.engine, value)
-                node.flush()
+                node.turn { body($0, value) }
             case .failure(let error): node.failed(error)
             }
         }
@@ -273,17 +275,12 @@ final class NodeLoop {
         }
     }
 
-    private func load(_ load: EngineOutputs.HistoryLoad) {
-        let (limit, through) = (Int(load.history.limit), load.through)
-        let ticket = ReadTicket()
-        tickets[load.token] = ticket
-        journal.events(
-            load.group, entity: load.history.entity, after: load.history.after, limit: limit, from: load.history.from,
-            committed: through, bytesMax: EntityHistory.pageBytesMax, isWanted: { ticket.isWanted },
-            completion: inTurn { [unowned self] engine, events in
-                tickets[load.token] = nil
-                engine.historyLoaded(
-                    load.token, EventPage.response(events, limit: limit, through: through, as: load.form))
+    private func begin(_ read: JournalRead) {
+        reads.begin(
+            read,
+            completion: inTurn { [reads] engine, response in
+                reads.end(read.token)
+                engine.readEnded(read.token, response)
             })
     }
 
@@ -397,7 +394,7 @@ extension NodeLoop: TransportDelegate {
 
     func meet(_ identity: Identity) -> Rejection? {
         guard let node = identity.node else { return nil }
-        switch engine.doubt(node, file: identity.file, starts: identity.starts) {
+        switch engine.refusal(of: node, file: identity.file, starts: identity.starts) {
         case nil:
             engine.meet(identity)
             return nil
@@ -433,7 +430,7 @@ extension NodeLoop: TransportDelegate {
     func received(_ frame: [UInt8], from node: NodeID, isBulk: Bool) {
         beginTurn()
         do throws(MalformedBytes) { try engine.received(frame, from: node) } catch {
-            logger.warning("a node sent what cannot be read", metadata: ["peer.id": "\(node)", "error": "\(error)"])
+            logger.warning("a node sent a malformed message", metadata: ["peer.id": "\(node)", "error": "\(error)"])
         }
     }
 

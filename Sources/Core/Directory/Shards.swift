@@ -1,0 +1,328 @@
+public import HoldfastPrimitives
+
+/// A kind of entity and its shards. The number of shards is fixed when the kind is registered.
+public struct KindRecord: Hashable, Codable, Sendable {
+    public var name: String
+    /// 1…`Limits.shardsPerKindMax`.
+    public var shards: Int
+    /// Replicas wanted per shard; fewer while the cluster has fewer nodes.
+    public var replication: Int
+    /// Shard `n` is group `firstGroup + n`.
+    public var firstGroup: GroupID
+
+    public init(name: String, shards: Int, replication: Int, firstGroup: GroupID) {
+        self.name = name
+        self.shards = shards
+        self.replication = replication
+        self.firstGroup = firstGroup
+    }
+
+    /// The number of the shard that holds `entity`. Part of the disk format: never change it.
+    public func shard(of entity: [UInt8]) -> Int {
+        // The modulo of an unsigned number below 2⁶³ always fits.
+        Int(Checksum.xxh64(entity) % UInt64(shards))
+    }
+
+    /// The group that replicates the shard that holds `entity`.
+    public func group(of entity: [UInt8]) -> GroupID {
+        GroupID(firstGroup.rawValue + UInt32(shard(of: entity)))
+    }
+}
+
+/// A shard: where its replicas should be, who should lead it, and which members its group last reported.
+public struct ShardRecord: Hashable, Codable, Sendable {
+    public var group: GroupID
+    public var kind: String
+    public var number: Int
+    /// The group's first voters, with which every replica's log starts. Sorted.
+    public var initialVoters: [NodeID]
+    /// The nodes that should have replicas. Sorted; never empty.
+    public var replicas: [NodeID]
+    /// The node that should lead: one of `replicas`, chosen by the planner so that leaders are spread evenly.
+    public var preferredLeader: NodeID?
+    /// The leader that an operator chose; the planner keeps it while that node is up.
+    public var pinnedLeader: NodeID?
+    /// The newest committed configuration that the group's leader reported. At most one change behind the group's own.
+    public var reported: ReportedConfiguration
+
+    public init(
+        group: GroupID, kind: String, number: Int, initialVoters: [NodeID], replicas: [NodeID],
+        preferredLeader: NodeID? = nil, pinnedLeader: NodeID? = nil, reported: ReportedConfiguration
+    ) {
+        self.group = group
+        self.kind = kind
+        self.number = number
+        self.initialVoters = initialVoters
+        self.replicas = replicas
+        self.preferredLeader = preferredLeader
+        self.pinnedLeader = pinnedLeader
+        self.reported = reported
+    }
+
+    /// `counter/7`
+    public var name: String { "\(kind)/\(number)" }
+
+    var placement: ShardPlacement {
+        ShardPlacement(
+            group: group, replicas: replicas, preferredLeader: preferredLeader, pinnedLeader: pinnedLeader)
+    }
+}
+
+/// A group's members as of one entry of its log.
+public struct ReportedConfiguration: Hashable, Codable, Sendable {
+    public var group: GroupID
+    /// The index of the configuration entry; 0 for the group's first one.
+    public var index: LogIndex
+    /// Sorted.
+    public var voters: [NodeID]
+    /// Sorted.
+    public var learners: [NodeID]
+
+    public init(group: GroupID, index: LogIndex, voters: [NodeID], learners: [NodeID] = []) {
+        self.group = group
+        self.index = index
+        self.voters = voters
+        self.learners = learners
+    }
+
+    public func contains(_ node: NodeID) -> Bool { voters.contains(node) || learners.contains(node) }
+}
+
+/// Where a shard's replicas should be.
+public struct ShardPlacement: Hashable, Codable, Sendable {
+    public var group: GroupID
+    /// Sorted.
+    public var replicas: [NodeID]
+    public var preferredLeader: NodeID?
+    public var pinnedLeader: NodeID?
+
+    public init(
+        group: GroupID, replicas: [NodeID], preferredLeader: NodeID?, pinnedLeader: NodeID? = nil
+    ) {
+        self.group = group
+        self.replicas = replicas
+        self.preferredLeader = preferredLeader
+        self.pinnedLeader = pinnedLeader
+    }
+}
+
+extension DirectoryState {
+    /// The replicas of a shard if the kind does not say otherwise.
+    static let replicationDefault = 3
+    static let replicationRange = 1...7
+
+    func registerKind(
+        _ name: String, shards count: Int, replication: Int?, runs: (NodeID) -> Bool
+    ) throws(DirectoryRefusal) -> [DirectoryEvent] {
+        try Names.checkKind(name)
+        guard (1...Limits.shardsPerKindMax).contains(count) else {
+            throw DirectoryRefusal(
+                .shardCountOutOfRange,
+                "'\(name)' cannot have \(count) shards; a kind has 1 to \(Limits.shardsPerKindMax)")
+        }
+        let copies = replication ?? Self.replicationDefault
+        guard Self.replicationRange.contains(copies) else {
+            throw DirectoryRefusal(
+                .replicationOutOfRange,
+                "'\(name)' cannot have \(copies) replicas a shard; \(Self.replicationRange.lowerBound) to \(Self.replicationRange.upperBound) are possible"
+            )
+        }
+        if let known = kind(name) {
+            guard known.shards == count else {
+                throw DirectoryRefusal(
+                    .shardCountFixed,
+                    "'\(name)' has \(known.shards) shards, fixed when it was registered, not \(count); ask for \(known.shards), or use another kind"
+                )
+            }
+            guard replication == nil || replication == known.replication else {
+                throw DirectoryRefusal(
+                    .replicationOutOfRange,
+                    "'\(name)' was registered with \(known.replication) replicas a shard, not \(copies)")
+            }
+            return []
+        }
+        let voters = try firstVoters(shards: count, replication: copies, runs: runs)
+        return [
+            .kindRegistered(
+                name: name, shards: count, replication: copies, firstGroup: nextGroup, voters: voters)
+        ]
+    }
+
+    func place(_ placements: [ShardPlacement]) throws(DirectoryRefusal) -> [DirectoryEvent] {
+        var changed: [ShardPlacement] = []
+        for var placement in placements {
+            guard let shard = shard(placement.group) else { throw .unknownShard("group \(placement.group)") }
+            placement.replicas = try checkedNodes(placement.replicas, of: shard.name)
+            if let leader = placement.preferredLeader, !placement.replicas.contains(leader) {
+                throw DirectoryRefusal(
+                    .malformedPlacement, "node \(leader) is to lead \(shard.name) and holds no replica of it")
+            }
+            // An operator has moved the shard meanwhile, so the planner must decide again.
+            guard placement.pinnedLeader == shard.pinnedLeader else { continue }
+            if placement != shard.placement { changed.append(placement) }
+        }
+        return changed.isEmpty ? [] : [.shardsPlaced(placements: changed)]
+    }
+
+    func report(_ configurations: [ReportedConfiguration]) throws(DirectoryRefusal) -> [DirectoryEvent] {
+        var newer: [ReportedConfiguration] = []
+        for var configuration in configurations {
+            guard let shard = shard(configuration.group) else {
+                throw .unknownShard("group \(configuration.group)")
+            }
+            guard !configuration.voters.isEmpty else {
+                throw DirectoryRefusal(.malformedPlacement, "\(shard.name) is reported without voters")
+            }
+            configuration.voters.sort()
+            configuration.learners.sort()
+            if configuration.index > shard.reported.index { newer.append(configuration) }
+        }
+        return newer.isEmpty ? [] : [.configurationsReported(configurations: newer)]
+    }
+
+    func move(_ group: GroupID, to node: NodeID) throws(DirectoryRefusal) -> [DirectoryEvent] {
+        guard let shard = shard(group) else { throw .unknownShard("group \(group)") }
+        guard let member = member(node) else { throw .unknownNode("\(node)") }
+        guard member.status == .up else {
+            throw DirectoryRefusal(
+                .statusConflict, "\(shard.name) cannot move to node \(node), which is \(member.status.rawValue)")
+        }
+        var placement = shard.placement
+        placement.preferredLeader = node
+        placement.pinnedLeader = node
+        if !placement.replicas.contains(node) {
+            if placement.replicas.count >= wantedCount(of: shard), let given = replicaToGiveUp(of: shard) {
+                placement.replicas.removeAll { $0 == given }
+            }
+            placement.replicas.append(node)
+            placement.replicas.sort()
+        }
+        return placement == shard.placement ? [] : [.shardsPlaced(placements: [placement])]
+    }
+
+    func unpin(_ group: GroupID) throws(DirectoryRefusal) -> [DirectoryEvent] {
+        guard let shard = shard(group) else { throw .unknownShard("group \(group)") }
+        guard shard.pinnedLeader != nil else { return [] }
+        var placement = shard.placement
+        placement.pinnedLeader = nil
+        return [.shardsPlaced(placements: [placement])]
+    }
+
+    private func wantedCount(of shard: ShardRecord) -> Int {
+        let hosts = members.count { $0.status == .up || $0.status == .down }
+        return min(kind(shard.kind)?.replication ?? Self.replicationDefault, hosts)
+    }
+
+    /// The replica that a node chosen by an operator replaces: one that is not up, else the one on the fullest node.
+    private func replicaToGiveUp(of shard: ShardRecord) -> NodeID? {
+        let loads = replicaLoads
+        return shard.replicas.max { left, right in
+            let leftUp = member(left)?.status == .up
+            let rightUp = member(right)?.status == .up
+            if leftUp != rightUp { return leftUp }
+            return (loads[left.slot], left) < (loads[right.slot], right)
+        }
+    }
+
+    /// Replicas wanted per node, by `NodeID.slot`.
+    var replicaLoads: [Int] {
+        var loads = Array(repeating: 0, count: members.count)
+        for shard in shards {
+            for node in shard.replicas { loads[node.slot] += 1 }
+        }
+        return loads
+    }
+}
+
+extension NodeID {
+    /// The node's index in arrays with one place for each member, removed ones included.
+    var slot: Int { Int(rawValue) - 1 }
+}
+
+extension DirectoryState {
+    /// The first replicas of a new kind: for each shard the least loaded nodes that are up, the preferred leader first.
+    /// Replicas and leaders are spread evenly, and the result is deterministic.
+    ///
+    /// - Throws: `.noNodeUp`, or `.tooManyShards` when a node would get more than `Limits.groupsPerNodeMax` groups.
+    func firstVoters(shards count: Int, replication: Int, runs: (NodeID) -> Bool) throws(DirectoryRefusal) -> [[NodeID]]
+    {
+        let up = membersUp.map(\.id)
+        // During a rolling update only some nodes run the new kind: the others get replicas once they do.
+        let runners = up.filter(runs)
+        let hosts = runners.isEmpty ? up : runners
+        guard !hosts.isEmpty else {
+            throw DirectoryRefusal(.noNodeUp, "no node is up that could hold the shards; try again when one is")
+        }
+        let copies = min(replication, hosts.count)
+        var loads = replicaLoads
+        // Avoids pairs of nodes that already share many shards, so that many nodes take over from a dead one.
+        var pairs = PairCounts(hosts, slots: members.count)
+        var leaders = EvenAssignment(loads: leaderLoads)
+        var result: [[NodeID]] = []
+        for _ in 0..<count {
+            var chosen: [NodeID] = []
+            while chosen.count < copies {
+                // `copies` is at most the number of hosts, so one is always left.
+                let next = hosts.filter { !chosen.contains($0) }.min { left, right in
+                    let pairings = (pairs.count(left, chosen), pairs.count(right, chosen))
+                    return (loads[left.slot], pairings.0, left) < (loads[right.slot], pairings.1, right)
+                }!
+                loads[next.slot] += 1
+                chosen.append(next)
+            }
+            pairs.add(chosen)
+            leaders.add(at: nil, candidates: chosen.map(\.slot))
+            result.append(chosen.sorted())
+        }
+        // Every node also has the directory's group.
+        if let fullest = loads.max(), fullest + 1 > Limits.groupsPerNodeMax {
+            throw DirectoryRefusal(
+                .tooManyShards,
+                "with these shards a node would hold \(fullest + 1) groups, \(Limits.groupsPerNodeMax) is the most; register fewer shards or add nodes"
+            )
+        }
+        leaders.balance(changesMax: .max)
+        for number in result.indices {
+            guard let slot = leaders.node(of: number) else { continue }
+            let leader = members[slot].id
+            result[number] = [leader] + result[number].filter { $0 != leader }
+        }
+        return result
+    }
+
+    /// Shards that each node should lead, by `NodeID.slot`.
+    private var leaderLoads: [Int] {
+        var loads = Array(repeating: 0, count: members.count)
+        for shard in shards {
+            if let leader = shard.preferredLeader { loads[leader.slot] += 1 }
+        }
+        return loads
+    }
+}
+
+/// How many shards each two nodes share.
+private struct PairCounts {
+    private var counts: [Int]
+    /// By slot, without removed members.
+    private var dense: [Int]
+    private let size: Int
+
+    init(_ hosts: [NodeID], slots: Int) {
+        size = hosts.count
+        counts = Array(repeating: 0, count: size * size)
+        dense = Array(repeating: -1, count: slots)
+        for (number, node) in hosts.enumerated() { dense[node.slot] = number }
+    }
+
+    func count(_ node: NodeID, _ others: [NodeID]) -> Int {
+        var sum = 0
+        for other in others { sum += counts[dense[node.slot] * size + dense[other.slot]] }
+        return sum
+    }
+
+    mutating func add(_ nodes: [NodeID]) {
+        for one in nodes {
+            for other in nodes where other != one { counts[dense[one.slot] * size + dense[other.slot]] += 1 }
+        }
+    }
+}

@@ -1,0 +1,118 @@
+internal import DequeModule
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastRaft
+
+/// Answers that change nothing: queries, refusals, replies without events.
+///
+/// They are computed at once on the newest state, and sent only when that state is committed and a quorum has
+/// confirmed, in a round begun after the request arrived, that this node leads (hazards stale-leader, dirty-read; Raft
+/// thesis §6.4).
+extension Engine {
+    func respondOnceConfirmed(_ response: Response, after: LogIndex, for pending: Pending, in replica: Replica) {
+        respondOnceConfirmed(.response(response), after: after, for: pending, in: replica)
+    }
+
+    func respondOnceConfirmed(
+        _ content: UnconfirmedAnswer.Content, after: LogIndex, for pending: Pending, in replica: Replica
+    ) {
+        var origin = pending.origin
+        if case .response(let response) = content, origin.isCounted {
+            let bytes = response.payloadBytes
+            guard admission.reserve(bytes: bytes, limit: settings.pendingBytesMax) else {
+                return respond(to: origin, .failed(.overloaded))
+            }
+            origin.bytes += bytes
+        }
+        let answer = UnconfirmedAnswer(
+            after: after, term: replica.raft.term, content: content, origin: origin, arrived: pending.arrived)
+        if replica.callers.joinRound(answer) { return }
+        let token = replica.callers.beginRound(answer)
+        replica.raft.read(token: token, into: &replica.outputs)
+        touch(replica)
+    }
+
+    func settle(_ outcomes: [Outputs.ReadOutcome], of replica: Replica) {
+        for outcome in outcomes {
+            guard let answers = replica.callers.endRound(outcome.token) else { continue }
+            if outcome.isConfirmed {
+                replica.callers.confirm(answers)
+            } else {
+                for answer in answers { respond(to: answer.origin, .failed(.notLeader)) }
+            }
+        }
+        releaseConfirmed(replica)
+    }
+
+    func releaseConfirmed(_ replica: Replica) {
+        guard !replica.callers.confirmed.isEmpty else { return }
+        let applied = replica.applied
+        let term = replica.raft.role == .leader ? replica.raft.term : nil
+        var waiting: [UnconfirmedAnswer] = []
+        for answer in replica.callers.takeConfirmed() {
+            guard answer.term == term else {
+                respond(to: answer.origin, .failed(.notLeader))
+                continue
+            }
+            guard answer.after <= applied else {
+                waiting.append(answer)
+                continue
+            }
+            switch answer.content {
+            case .response(let response): respond(to: answer.origin, response)
+            case .history(let history): load(history, for: answer.origin, from: replica)
+            case .shard(let question): load(question, for: answer.origin, from: replica)
+            }
+        }
+        replica.callers.confirm(waiting)
+    }
+
+    // MARK: Answering
+
+    func respond(to origin: Origin, _ response: Response) {
+        // No receiver accepts an answer longer than a frame.
+        let bytes = response.payloadBytes
+        guard bytes <= ByteReader.fieldBytesMax else {
+            return respond(to: origin, .failed(.answerTooLarge(bytes, of: response)))
+        }
+        if case .failed(let failure) = response {
+            guard !origin.isDoubtful || !failure.saysNothingHappened else {
+                return respond(to: origin, .failed(.lostForwarded))
+            }
+            count(failure)
+        }
+        switch origin.caller {
+        case .none: return
+        case .announcement: return announced(response)
+        case .comparison(let group, let member): return compared(group, member, response)
+        case .renewal(let group): return renewalAnswered(group, response)
+        case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)
+        case .client(let client, let correlation):
+            clients.answer(client, correlation, response, settings)
+        case .peer(let peer, let id): post(.reply(id: id, response), to: peer)
+        case .local(let token):
+            outputs.localResponses.append(EngineOutputs.LocalResponse(token: token, response: response))
+        }
+        admission.leave(bytes: origin.bytes)
+    }
+
+    private func count(_ failure: RequestFailure) {
+        switch failure.outcome {
+        case .notCommitted:
+            tally.notCommitted += 1
+            if failure.failure.code == .overloaded { tally.overloaded += 1 }
+        case .unknown: tally.unknown += 1
+        case .invalid: tally.invalid += 1
+        }
+    }
+}
+
+extension Response {
+    /// A document of numbers, texts and lists of them, which always encode.
+    package static func json(_ value: some Encodable) -> Response {
+        do throws(JSONError) { return .document(try JSON.encode(value)) } catch {
+            return .failed(RequestFailure(.invalid, .unstorable, "the answer has no JSON: \(error)"))
+        }
+    }
+}

@@ -1,0 +1,309 @@
+internal import DequeModule
+internal import HoldfastDirectory
+internal import HoldfastEntities
+public import HoldfastPrimitives
+internal import HoldfastRaft
+public import HoldfastShards
+
+/// A caller's request, from its arrival to the log or the read round.
+extension Engine {
+    /// The group that keeps the request's entity; nil if the request has none, or if this node does not know the kind.
+    public func group(of request: Request) -> GroupID? {
+        request.subject.flatMap { router.group(kind: $0.kind, entity: $0.entity) }
+    }
+
+    /// Keeps a request until its shard has an owner, or until a backup's fence ends.
+    func enqueue(_ pending: Pending, in replica: Replica) {
+        // Nobody knows when a lost majority will return.
+        if replica.majority.isLost {
+            return respond(to: pending.origin, .failed(.noMajority(replica, lost: lostVoters(of: replica))))
+        }
+        guard replica.callers.enqueue(pending, settings) else {
+            return respond(to: pending.origin, .failed(.overloaded))
+        }
+    }
+
+    func dispatch(_ pending: Pending) {
+        switch pending.request {
+        case .command(let command): dispatch(pending, kind: command.kind, entity: command.entity, isLocal: false)
+        case .query(let query):
+            dispatch(pending, kind: query.kind, entity: query.entity, isLocal: query.consistency == .local)
+        case .history(let history):
+            dispatch(pending, kind: history.kind, entity: history.entity, isLocal: history.consistency == .local)
+        case .shard(let question): dispatch(pending, question)
+        case .cluster(let request): dispatch(pending, request)
+        }
+    }
+
+    private func dispatch(_ pending: Pending, kind: String, entity: [UInt8], isLocal: Bool) {
+        guard Limits.entityIDBytes.contains(entity.count), isUTF8(entity) else {
+            return respond(to: pending.origin, .failed(.invalidEntityID(entity)))
+        }
+        guard let group = router.group(kind: kind, entity: entity) else {
+            return denyKind(kind, pending)
+        }
+        dispatch(pending, to: group, isLocal: isLocal)
+    }
+
+    func dispatch(_ pending: Pending, to group: GroupID, isLocal: Bool) {
+        guard let replica = replica(group) else { return forward(pending, to: group) }
+        if pending.work != nil, replica.servingTerm == nil { return respond(to: pending.origin, .failed(.moving)) }
+        if replica.transfers.installing != nil { return enqueue(pending, in: replica) }
+        if isLocal, pending.request.needsCode ? mayServe(replica) : knowsForm(of: replica) {
+            return askLocally(pending, replica)
+        }
+        if replica.servingTerm != nil { return submit(pending, to: replica) }
+        if let leader = replica.raft.leader, leader != node { return forward(pending, to: group) }
+        enqueue(pending, in: replica)
+    }
+
+    /// Only the coordinator can know that a kind does not exist: any other node may not have heard of it yet.
+    func denyKind(_ kind: String, _ pending: Pending) {
+        guard let directory = directoryReplica, directory.servingTerm != nil else {
+            return forward(pending, to: .directory)
+        }
+        // A program that founds a cluster registers its kinds one by one, and serves HTTP meanwhile.
+        let isExpected = runtimes[kind] != nil && !StableName.isReserved(kind)
+        let known = router.kinds.keys.filter { !StableName.isReserved($0) }.sorted()
+        let failure: RequestFailure = isExpected ? .unregistered(kind) : .unknownKind(kind, known: known)
+        respondOnceConfirmed(.failed(failure), after: directory.applied, for: pending, in: directory)
+    }
+
+    /// This node leads the shard: decide, or answer.
+    func submit(_ pending: Pending, to replica: Replica) {
+        if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
+        switch pending.request {
+        case .command(let command):
+            decide(command, pending, replica)
+        case .query(let query): ask(query, pending, replica, isLocal: false)
+        case .history(let history):
+            if let failure = erased(history, replica) {
+                return respondOnceConfirmed(.failed(failure), after: replica.applied, for: pending, in: replica)
+            }
+            respondOnceConfirmed(.history(history), after: replica.applied, for: pending, in: replica)
+        case .shard(let question): answer(question, pending, replica)
+        case .cluster: preconditionFailure("a request about the cluster has no shard")
+        }
+    }
+
+    func decide(_ command: EntityCommand, _ pending: Pending, _ replica: Replica) {
+        // Every command passes here on its way to the log, also after its run in a forked copy.
+        guard !isFenced(replica) else { return enqueue(pending, in: replica) }
+        var request = asked(command)
+        request.work = pending.work
+        if pending.trial == .none, mayHaveRun(Execution(command), in: replica, isLocal: false) {
+            request.isDoubtful = true
+        }
+        crashGuard.willRun(command)
+        let submission = replica.shard!.submit(
+            request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
+        crashGuard.didRun(submission.isDecision && pending.trial != .fatal)
+        switch submission {
+        case .propose where disk.isImpaired && !settings.broken.contains(.ignoreFullDisk):
+            respond(to: pending.origin, .failed(disk.failure))
+        case .propose(let record):
+            switch replica.raft.propose(.record, record.payload, into: &replica.outputs) {
+            case .appended(let index, let term):
+                replica.shard!.proposed(record, at: index, term: term)
+                replica.callers.wait(forEntry: index, term, pending)
+                touch(replica)
+            case .overloaded: respond(to: pending.origin, .failed(.overloaded))
+            case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
+            }
+        case .answer(let answer, let after):
+            if answer.outcome.isRefusal {
+                replica.tally.counts.refused += 1
+            } else {
+                replica.tally.counts.unchanged += 1
+            }
+            respondOnceConfirmed(response(answer, in: replica), after: after, for: pending, in: replica)
+        case .done(let stored):
+            replica.tally.counts.repeated += 1
+            respond(to: pending.origin, committed(stored, in: replica))
+        case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
+        case .needs(let load): park(pending, load, replica)
+        case .mustBeTried:
+            crashGuard.test(.request(pending), Execution(command), isKnown: request.attempt == .afterLoss)
+        case .reject(let failure):
+            replica.tally.counts.rejected += 1
+            if failure.code == .quarantined { noteQuarantine(of: command.entity, failure.message, replica) }
+            if failure.code == .overloaded { makeRoom(in: replica) }
+            respond(to: pending.origin, .failed(RequestFailure(rejection: failure, by: replica.shard)))
+        }
+    }
+
+    /// 128 bits that no reader of the log can guess.
+    func salt() -> UniqueID {
+        guard let entropy else { return UniqueID(high: generator.next(), low: generator.next()) }
+        return UniqueID(high: entropy(), low: entropy())
+    }
+
+    /// Room is made when entries are applied, and if every request is refused there are none. So append one.
+    private func makeRoom(in replica: Replica) {
+        guard !disk.isImpaired,
+            let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt())
+        else { return }
+        _ = propose(payload, in: replica)
+    }
+
+    /// The command as the shard sees it.
+    func asked(_ command: EntityCommand) -> CommandRequest {
+        var request = CommandRequest(
+            entity: command.entity, name: command.name, payload: command.payload, request: command.request,
+            attempt: crashGuard.wasRunning(Execution(command), command.request, now: now) ? .afterLoss : command.attempt
+        )
+        request.expectedRevision = command.expectedRevision
+        request.caller = command.caller
+        return request
+    }
+
+    private func response(_ answer: Answer, in replica: Replica) -> Response {
+        refusal(answer.outcome) ?? answered(answer.outcome.json, answer.revision, in: replica)
+    }
+
+    private func answered(_ value: [UInt8], _ revision: UInt64, in replica: Replica) -> Response {
+        .answered(
+            Answered(
+                group: replica.group, shard: replica.shardNumber, index: replica.applied, term: replica.raft.term,
+                revision: revision, value: value))
+    }
+
+    private func read(_ query: EntityQuery, on view: StateView, in replica: Replica) -> Reading {
+        query.name.isEmpty
+            ? replica.shard!.askState(entity: query.entity, on: view)
+            : replica.shard!.ask(
+                entity: query.entity, query: query.name, payload: query.payload, on: view)
+    }
+
+    private func askLocally(_ pending: Pending, _ replica: Replica) {
+        if case .history(let history) = pending.request {
+            if let failure = erased(history, replica) { return respond(to: pending.origin, .failed(failure)) }
+            return load(history, for: pending.origin, from: replica)
+        }
+        if case .shard(let question) = pending.request { return load(question, for: pending.origin, from: replica) }
+        guard case .query(let query) = pending.request else { preconditionFailure("only reads are local") }
+        ask(query, pending, replica, isLocal: true)
+    }
+
+    /// Answers a query; first in a forked copy, if a process that had it was lost.
+    private func ask(_ query: EntityQuery, _ pending: Pending, _ replica: Replica, isLocal: Bool) {
+        let view: StateView = isLocal ? .committed : .newest
+        let isKnown = crashGuard.wasRunning(Execution(query), now: now)
+        if pending.trial == .fatal || (isKnown && crashGuard.isRefused(Execution(query), now: now)) {
+            return respond(to: pending.origin, .failed(.fatalQuery))
+        }
+        let isKnownRisk = isKnown || query.attempt == .afterLoss
+        if pending.trial == .none, isKnownRisk || mayHaveRun(Execution(query), in: replica, isLocal: isLocal) {
+            if let load = replica.shard!.loadBeforeRead(of: query.entity, on: view) {
+                return park(pending, load, replica)
+            }
+            return crashGuard.test(.request(pending), Execution(query), isKnown: isKnownRisk)
+        }
+        crashGuard.willRun(query)
+        let reading = read(query, on: view, in: replica)
+        crashGuard.didRun()
+        switch reading {
+        case .answer(let answer, let after):
+            replica.tally.counts.reads += 1
+            let response = answered(answer.json, answer.revision, in: replica)
+            if isLocal { return respond(to: pending.origin, response) }
+            respondOnceConfirmed(response, after: after, for: pending, in: replica)
+        case .needs(let load): park(pending, load, replica)
+        case .reject(let failure):
+            replica.tally.counts.rejected += 1
+            if failure.code == .quarantined { noteQuarantine(of: query.entity, failure.message, replica) }
+            respond(to: pending.origin, .failed(RequestFailure(rejection: failure)))
+        }
+    }
+
+}
+
+extension Request {
+    /// Whether the answer needs the kind's code.
+    fileprivate var needsCode: Bool {
+        switch self {
+        case .command, .query: return true
+        case .shard(let question):
+            return switch question.topic {
+            case .events, .code, .traces, .erasure, .activate, .erasures: false
+            case .entities, .work, .settle, .erase, .mark: true
+            }
+        case .history, .cluster: return false
+        }
+    }
+}
+
+extension Submission {
+    /// Whether the entity's code decided it.
+    fileprivate var isDecision: Bool {
+        switch self {
+        case .propose, .answer: true
+        case .done, .attach, .needs, .mustBeTried, .reject: false
+        }
+    }
+}
+
+/// Loads states and idempotency keys from the journal while the requests that need them wait.
+extension Engine {
+    /// Asks the journal for it at the end of the turn.
+    func want(_ load: LoadRequest, _ replica: Replica) {
+        let isFirst = !replica.callers.wantsLoads
+        if replica.callers.want(load), isFirst { due.loads.append(replica) }
+    }
+
+    func park(_ pending: Pending, _ load: LoadRequest, _ replica: Replica) {
+        var (pending, load) = (pending, load)
+        if pending.wasParked {
+            // A part was missing and has been loaded, but another was evicted meanwhile: now load everything at once.
+            load.wantsState = true
+            if case .command(let command) = pending.request, case .key(let key)? = command.request { load.key = key }
+        }
+        pending.wasParked = true
+        want(load, replica)
+        replica.callers.park(pending, until: load)
+    }
+
+    /// What the requests of one turn need of a group is read in one transaction, which is most of a read's cost.
+    func gatherLoads() {
+        for replica in due.loads {
+            outputs.loads.append(EngineOutputs.StateLoad(group: replica.group, requests: replica.callers.takeLoads()))
+        }
+        due.loads.removeAll(keepingCapacity: true)
+    }
+
+    /// The journal has read what was asked for, and waiting requests go on.
+    ///
+    /// - Parameter isCheckpoint: as in `EngineOutputs.StateLoad`.
+    public func loaded(
+        _ group: GroupID, _ requests: [LoadRequest], _ results: [LoadResult], isCheckpoint: Bool
+    ) {
+        guard let replica = replica(group), replica.shard != nil else { return }
+        precondition(requests.count == results.count, "\(requests.count) loads, \(results.count) results")
+        for (request, result) in zip(requests, results) {
+            let load = Execution.load(replica.kind, request.entity)
+            // A quarantined entity is read again at each load, and may have crashed a process long ago.
+            let isKnownRisk = crashGuard.wasRunning(load, now: now) || result.state?.isSuspicious ?? false
+            if request.wantsState, isKnownRisk || mayHaveRun(load, in: replica, isLocal: true) {
+                crashGuard.test(
+                    .load(group, request, result, isCheckpoint: isCheckpoint), load, isKnown: isKnownRisk)
+            } else {
+                take(group, request, result, .none)
+            }
+        }
+        if isCheckpoint { checkpointLoaded(replica) }
+    }
+
+    /// Takes in one loaded item; the requests that wait for it go on.
+    func take(_ group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ trial: Trial) {
+        guard let replica = replica(group), replica.shard != nil else { return }
+        crashGuard.willLoad(request.entity, of: replica.kind)
+        do throws(MalformedBytes) { try replica.shard!.loaded(request, result, isFatal: trial == .fatal) } catch {
+            return fail("the journal's state of group \(group) and its log do not fit: \(error)")
+        }
+        crashGuard.didRun()
+        if request.isRemake { remade(request, result, replica) }
+        // Before the next item is taken in: together they may need more room than there is.
+        for pending in replica.callers.takeParked(request) { dispatch(pending) }
+        if replica.renewal.isUnderWay { renewalLoaded(request.entity, result, replica) }
+    }
+}

@@ -1,0 +1,225 @@
+internal import HoldfastEntities
+public import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// One run of an application's code for one entity: a command's decision, a query's answer, or the load of a state.
+///
+/// Executions with the same kind, entity, name and payload are equal, no matter who asks: if one crashed a process, the
+/// next one is expected to as well.
+public struct Execution: Hashable, Sendable {
+    public enum Step: UInt8, Hashable, Sendable {
+        case command = 1
+        case query = 2
+        /// A stored state is decoded and events are applied to it.
+        case load = 3
+    }
+
+    public var step: Step
+    public var kind: String
+    public var entity: [UInt8]
+    /// The command's or query's stable name; empty for a load, and for the query of the whole state.
+    public var name: String
+    /// XXH64 of the command's or query's JSON; 0 for a load.
+    public var payload: UInt64
+
+    public init(_ step: Step, kind: String, entity: [UInt8], name: String, payload: UInt64) {
+        self.step = step
+        self.kind = kind
+        self.entity = entity
+        self.name = name
+        self.payload = payload
+    }
+
+    public static func digest(_ payload: [UInt8]) -> UInt64 { Checksum.xxh64(payload, seed: 0) }
+
+    init(_ command: EntityCommand) {
+        self.init(
+            .command, kind: command.kind, entity: command.entity, name: command.name,
+            payload: Self.digest(command.payload))
+    }
+
+    init(_ query: EntityQuery) {
+        self.init(.query, kind: query.kind, entity: query.entity, name: query.name, payload: Self.digest(query.payload))
+    }
+
+    static func load(_ kind: String, _ entity: [UInt8]) -> Execution {
+        Execution(.load, kind: kind, entity: entity, name: "", payload: 0)
+    }
+
+    /// A key for hash tables.
+    var digest: UInt64 {
+        var (kind, name) = (kind, name)
+        let first = kind.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: UInt64(step.rawValue) ^ payload) }
+        return Checksum.xxh64(entity, seed: name.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: first) })
+    }
+}
+
+/// Where a node notes what it is about to execute, so that its next process can read it after a crash.
+public protocol ExecutionMark: AnyObject {
+    func begin(
+        _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?)
+    /// - Parameter wasExecuted: whether the application's code may have run since `begin`.
+    func end(wasExecuted: Bool)
+    /// Keeps the digest of a refused execution for ten minutes, also for later processes.
+    func remember(_ refused: UInt64)
+    /// Digests that earlier processes kept.
+    var remembered: Set<UInt64> { get }
+    /// Removes the names of erased entities.
+    func forget(where isErased: (_ entity: [UInt8]) -> Bool)
+}
+
+/// What a process was executing when it ended.
+public struct LastExecution: Hashable, Sendable {
+    public var execution: Execution
+    public var request: RequestID?
+
+    public init(_ execution: Execution, request: RequestID?) {
+        self.execution = execution
+        self.request = request
+    }
+}
+
+/// A forked copy of this process that runs executions.
+///
+/// Two may exist: one runs many executions, the other a single one in which a copy has ended. So the many, most of them
+/// harmless, never wait for one that does not return.
+public struct TrialRun: Hashable, Sendable {
+    /// How many executions, numbered from 0.
+    public var count: Int
+    /// Whether it is a single execution in which a copy has ended.
+    public var isAlone: Bool
+}
+
+/// How a forked copy ended.
+public enum TrialEnd: Hashable, Sendable {
+    /// All executions returned.
+    case survived
+    /// This many executions returned; the next one did not.
+    ///
+    /// - Parameter isProof: a trap in that execution's code, or its use of too much processor time, ended the copy. Any
+    ///   other end (killed from outside, stuck without using the processor, an exit) says nothing about the execution.
+    case ended(after: Int, isProof: Bool)
+    /// The system cannot fork this process now.
+    case impossible
+}
+
+/// Acts on what `CrashGuard` decides.
+extension Engine {
+    func gatherTrials() {
+        let runs = crashGuard.nextRuns()
+        guard !runs.isEmpty else { return }
+        tally.trials += UInt64(runs.count)
+        outputs.trials += runs
+    }
+
+    /// Runs an execution of a trial and drops the result. Call it in a forked copy only: it may not return.
+    public func rehearse(_ number: Int, of run: TrialRun) {
+        switch crashGuard.trial(number, of: run)?.subject {
+        case nil: return
+        case .request(let pending):
+            guard let replica = replica(keeping: pending.request) else { return }
+            switch pending.request {
+            case .command(let command): replica.shard?.rehearse(asked(command))
+            case .query(let query):
+                replica.shard?.rehearse(
+                    entity: query.entity, query: query.name, payload: query.payload,
+                    on: query.consistency == .local ? .committed : .newest)
+            case .history, .shard, .cluster: return
+            }
+        case .load(let group, let request, let result, _): replica(group)?.shard?.rehearse(request, result)
+        }
+    }
+
+    /// The execution that `rehearse` runs.
+    public func execution(_ number: Int, of run: TrialRun) -> Execution? {
+        crashGuard.trial(number, of: run)?.execution
+    }
+
+    /// A forked copy has ended.
+    public func tried(_ run: TrialRun, _ end: TrialEnd) {
+        let checkpoints = crashGuard.ended(run, end, now: now) { trial, verdict in
+            switch trial.subject {
+            case .request(let pending): act(on: pending, trial.execution, verdict)
+            case .load(let group, let request, let result, _): act(on: group, request, result, trial.execution, verdict)
+            }
+        }
+        // Once for each group, after all of them are settled: a checkpoint needs all of its loads.
+        for group in checkpoints { if let replica = replica(group) { checkpointLoaded(replica) } }
+    }
+
+    private func act(on pending: Pending, _ execution: Execution, _ verdict: CrashGuard.Verdict) {
+        var pending = pending
+        switch verdict {
+        case .harmless:
+            pending.trial = .survived
+            begin(pending)
+        case .unclear: respond(to: pending.origin, .failed(.untried))
+        case .crashes(let alike):
+            broadcast(.word(.suspect(execution)))
+            if let replica = replica(keeping: pending.request) {
+                notice(
+                    pending.request.isCommand
+                        ? "refuses a command that crashes the process that decides it"
+                        : "refuses a query that crashes the process that answers it",
+                    group: replica.group)
+            }
+            pending.trial = .fatal
+            dispatch(pending)
+            for pending in alike { dispatch(pending) }
+        }
+    }
+
+    private func act(
+        on group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ execution: Execution,
+        _ verdict: CrashGuard.Verdict
+    ) {
+        switch verdict {
+        case .harmless: take(group, request, result, .survived)
+        case .unclear:
+            for pending in replica(group)?.callers.takeParked(request) ?? [] {
+                respond(to: pending.origin, .failed(.untried))
+            }
+        case .crashes:
+            broadcast(.word(.suspect(execution)))
+            notice("quarantines an entity whose state crashes the process that loads it", group: group)
+            take(group, request, result, .fatal)
+        }
+    }
+
+    private func replica(keeping request: Request) -> Replica? { group(of: request).flatMap { replica($0) } }
+
+    // MARK: Lost processes
+
+    /// The process of `peer` is gone or silent, perhaps because of what it executed.
+    func lost(_ peer: NodeID) {
+        guard let link = peers[peer], crashGuard.lost(peer, start: link.startCounter, now: now) else { return }
+        for replica in replicas { replica.formerOwner.noteLoss(of: peer, leader: replica.raft.leader, now: now) }
+    }
+
+    /// Whether a lost process may have been executing this, as far as this node knows.
+    @inline(__always)
+    func mayHaveRun(_ execution: @autoclosure () -> Execution, in replica: Replica, isLocal: Bool) -> Bool {
+        if isLocal { return crashGuard.mayHaveRun(execution(), at: nil) }
+        return replica.formerOwner.lost.map { crashGuard.mayHaveRun(execution(), at: $0) } ?? false
+    }
+
+    /// This process is about to end in an orderly way: nothing that it executed is to blame.
+    public func sayGoodbye() { broadcast(.word(.leaving)) }
+}
+
+/// Decides whether a lost process may have been executing a shard's requests.
+struct FormerOwner {
+    /// The last leader other than this node, and until when this node followed it.
+    private var last: (node: NodeID, until: Instant)?
+    /// The last owner whose process was lost.
+    private(set) var lost: NodeID?
+
+    mutating func followed(_ leader: NodeID, now: Instant) { last = (leader, now) }
+    mutating func replaced(now: Instant) { last?.until = now }
+
+    /// A replaced leader counts for ten seconds more, as it may have gone on without knowing.
+    mutating func noteLoss(of peer: NodeID, leader: NodeID?, now: Instant) {
+        if leader == peer || last.map({ $0.node == peer && now - $0.until < .seconds(10) }) ?? false { lost = peer }
+    }
+}

@@ -1,0 +1,249 @@
+internal import HoldfastEntities
+public import HoldfastPrimitives
+internal import HoldfastRaft
+public import HoldfastShards
+
+/// What a node's engine has done since its start: plain counters, read on demand.
+public struct EngineTally: Sendable {
+    /// By kind, sorted.
+    public internal(set) var kinds: [KindTally.Counts] = []
+    /// Requests answered as not committed, by cause.
+    public internal(set) var notCommitted: UInt64 = 0
+    public internal(set) var unknown: UInt64 = 0
+    public internal(set) var invalid: UInt64 = 0
+    /// Of these, refused because a limit was reached.
+    public internal(set) var overloaded: UInt64 = 0
+    public internal(set) var forwarded: UInt64 = 0
+    /// Requests forwarded again because the node that had them fell silent or lost the shard.
+    public internal(set) var rerouted: UInt64 = 0
+    /// Requested entities that this program cannot read; counted up to 1,024.
+    public internal(set) var quarantined: UInt64 = 0
+    /// States compared with other replicas', and those that differed.
+    public internal(set) var statesCompared: UInt64 = 0
+    public internal(set) var statesDiffering: UInt64 = 0
+    /// Forked copies in which executions were tried.
+    public internal(set) var trials: UInt64 = 0
+    public internal(set) var leadershipsGained: UInt64 = 0
+    public internal(set) var leadershipsLost: UInt64 = 0
+    /// From a command's arrival at the shard's owner to its commit, in nanoseconds.
+    public internal(set) var commitLatency = Histogram.latencies
+    /// Operations of a batch for the disk.
+    public internal(set) var batchOperations = Histogram.sizes
+}
+
+/// The results of one kind's requests on this node. Shared by the replicas of its shards.
+public final class KindTally {
+    public struct Counts: Sendable {
+        public var kind: String
+        /// Commands that changed their entity.
+        public var committed: UInt64 = 0
+        /// Commands that their entity refused.
+        public var refused: UInt64 = 0
+        /// Commands with a reply and no events.
+        public var unchanged: UInt64 = 0
+        /// Retries of commands that were committed before.
+        public var repeated: UInt64 = 0
+        /// Commands and reads that were invalid, or exceeded a limit.
+        public var rejected: UInt64 = 0
+        public var reads: UInt64 = 0
+    }
+
+    var counts: Counts
+
+    init(kind: String) { counts = Counts(kind: kind) }
+}
+
+/// A node's state at one moment.
+public struct EngineStanding: Sendable {
+    public var tally: EngineTally
+    /// Groups with a replica here, and those that this node leads.
+    public var replicas = 0
+    public var led = 0
+    /// Requests accepted and not yet answered. Of these: commands in the log that are not committed, and requests that
+    /// wait for an entity from disk, for a leader, or for another node's answer.
+    public var pending = 0
+    public var uncommitted = 0
+    public var loading = 0
+    public var ownerless = 0
+    public var forwarding = 0
+    /// Peers with a connection.
+    public var peersConnected = 0
+    /// For each peer that follows a group led here: how many entries it lacks in all groups, and in the worst one.
+    public var lag: [PeerLag] = []
+    public var isDiskImpaired = false
+    /// Open work of the shards led here, by kind and type; without kinds that never had any.
+    public var work: [Work] = []
+
+    public struct Work: Sendable {
+        public var kind: String
+        /// `message`, `timer` or `effect`.
+        public var type: String
+        /// Items that proceed by themselves, and items that wait for an operator.
+        public var waiting: Int
+        public var parked: Int
+        /// The age of the oldest item that proceeds by itself: since its decision, or, for a timer, since it was due.
+        public var longest: Span
+    }
+
+    public struct PeerLag: Sendable {
+        public var node: NodeID
+        public var total: UInt64
+        public var largest: UInt64
+    }
+}
+
+extension Engine {
+    /// The current state. Walks over the groups, which is cheap enough for every few seconds.
+    public var standing: EngineStanding {
+        var standing = EngineStanding(tally: tally)
+        standing.tally.kinds = tallies.keys.sorted().map { tallies[$0]!.counts }
+        standing.tally.quarantined = UInt64(quarantine.count)
+        standing.replicas = replicas.count
+        standing.pending = admission.count
+        standing.forwarding = forwarded.items.count
+        standing.peersConnected = peers.connected.count
+        standing.isDiskImpaired = disk.isImpaired
+        var lag: [NodeID: (total: UInt64, largest: UInt64)] = [:]
+        for replica in replicas {
+            standing.uncommitted += replica.callers.entries.count
+            standing.loading += replica.callers.parked.values.reduce(0) { $0 + $1.count }
+            standing.ownerless += replica.callers.queue.count
+            guard replica.raft.role == .leader else { continue }
+            standing.led += 1
+            for peer in replica.raft.progress {
+                let behind = UInt64(max(0, replica.raft.lastIndex - peer.matching))
+                let known = lag[peer.node] ?? (0, 0)
+                lag[peer.node] = (known.total &+ behind, max(known.largest, behind))
+            }
+        }
+        standing.work = work()
+        standing.lag = lag.keys.sorted().map {
+            EngineStanding.PeerLag(node: $0, total: lag[$0]!.total, largest: lag[$0]!.largest)
+        }
+        return standing
+    }
+
+    private func work() -> [EngineStanding.Work] {
+        var result: [EngineStanding.Work] = []
+        for replica in replicas where replica.servingTerm != nil && replica.shard != nil {
+            for (type, shard) in replica.shard!.workStandings() {
+                let position =
+                    result.firstIndex { $0.kind == replica.kind && $0.type == type.rawValue } ?? result.endIndex
+                if position == result.endIndex {
+                    result.append(
+                        EngineStanding.Work(
+                            kind: replica.kind, type: type.rawValue, waiting: 0, parked: 0, longest: .zero))
+                }
+                result[position].waiting += shard.waiting
+                result[position].parked += shard.parked
+                if let oldest = shard.oldest { result[position].longest = max(result[position].longest, time - oldest) }
+            }
+        }
+        return result
+    }
+
+    func tally(of kind: String) -> KindTally {
+        if let tally = tallies[kind] { return tally }
+        let tally = KindTally(kind: kind)
+        tallies[kind] = tally
+        return tally
+    }
+
+    /// How often this node has gained and lost the leadership of a group since its start.
+    public var leaderships: (gained: UInt64, lost: UInt64) { (tally.leadershipsGained, tally.leadershipsLost) }
+}
+
+/// The engine's state for monitoring.
+extension Engine {
+    /// The kind's runtime, if this process runs the kind.
+    public func runtime(of kind: String) -> KindRuntime? { runtimes[kind] }
+
+    /// Every kind that this process runs, by name.
+    public var runningKinds: [KindRuntime] { runtimes.keys.sorted().map { runtimes[$0]! } }
+
+    /// Why this node should get no requests now, as messages for operators; empty if it serves.
+    public var obstacles: [String] {
+        if isStopping { return ["the node is shutting down"] }
+        var obstacles: [String] = []
+        if !isReady { obstacles.append("the node has not found its place in the cluster yet") }
+        if disk.isFull { obstacles.append("the disk has less free space than its reserve") }
+        if disk.isStuck { obstacles.append("disk writes are stalled") }
+        let ownerless = replicas.count {
+            $0.raft.leader == nil && $0.raft.configuration.voters.contains(node) && !$0.majority.isLost
+        }
+        if ownerless > 0 { obstacles.append("\(ownerless) of the shards with a replica here have no known owner") }
+        for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && !StableName.isReserved(kind) {
+            obstacles.append("the kind \(kind) of this program is not registered in the cluster yet")
+        }
+        if ownerless == 0, isReady, !unservedKinds.isEmpty {
+            let kinds = unservedKinds.filter { router.kinds[$0] != nil }
+            if !kinds.isEmpty {
+                obstacles.append("shards of \(kinds.joined(separator: ", ")) have no owner that this node knows of")
+            }
+        }
+        for lost in lostMajorities {
+            let nodes = lost.nodes.map { "node \($0)" }.joined(separator: ", ")
+            obstacles.append(
+                "\(lost.shard) has had no majority for \(lost.since.milliseconds / 1_000) s: \(nodes) cannot be reached"
+            )
+        }
+        return obstacles
+    }
+}
+
+/// Decides when a group counts as having lost its majority, so that its callers are refused instead of kept waiting.
+struct MajorityWatch {
+    /// Since when there has been neither a leader nor a reachable majority.
+    private(set) var missingSince: Instant?
+    private(set) var isLost = false
+
+    /// - Returns: whether `isLost` has changed.
+    mutating func update(isMissing: Bool, now: Instant, timeout: Span) -> Bool {
+        let wasLost = isLost
+        missingSince = isMissing ? missingSince ?? now : nil
+        isLost = missingSince.map { now - $0 >= timeout } ?? false
+        return isLost != wasLost
+    }
+}
+extension Engine {
+    /// A group with a replica here that has had no leader, and no majority of its voters in reach, for a while.
+    public struct LostMajority: Hashable, Sendable {
+        public var group: GroupID
+        /// `counter/7`, or `directory`.
+        public var shard: String
+        /// How long ago it was lost.
+        public var since: Span
+        /// Its voters that cannot be reached from here.
+        public var nodes: [NodeID]
+    }
+
+    public var lostMajorities: [LostMajority] {
+        replicas.filter(\.majority.isLost).map { replica in
+            LostMajority(
+                group: replica.group, shard: replica.name, since: now - replica.majority.missingSince!,
+                nodes: lostVoters(of: replica))
+        }
+    }
+
+    func lostVoters(of replica: Replica) -> [NodeID] {
+        replica.raft.configuration.voters.filter { $0 != node && !peers.isInReach($0) }
+    }
+
+    func watchMajorities() {
+        for replica in replicas {
+            let voters = replica.raft.configuration.voters
+            let isMissing =
+                replica.raft.leader == nil && voters.contains(node)
+                && 2 * (voters.count - lostVoters(of: replica).count) <= voters.count
+            if replica.majority.update(isMissing: isMissing, now: now, timeout: settings.strandedAfter) {
+                let nodes = lostVoters(of: replica).map { "node \($0)" }.joined(separator: ", ")
+                notice(
+                    isMissing ? "the shard has lost its majority" : "a majority of the shard can be reached again",
+                    group: replica.group, detail: isMissing ? "\(nodes) cannot be reached" : nil)
+            }
+            guard replica.majority.isLost else { continue }
+            for pending in replica.callers.takeQueue() { enqueue(pending, in: replica) }
+        }
+    }
+
+}

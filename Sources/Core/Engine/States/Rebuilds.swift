@@ -1,0 +1,123 @@
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// Callers that wait until entities are rebuilt from their events; decides when each has its answer.
+struct Remakes {
+    private var callers: [(pending: Pending, waiting: Set<[UInt8]>, report: RemakeReport)] = []
+
+    var origins: [Origin] { callers.map(\.pending.origin) }
+
+    func isAwaited(_ entity: [UInt8]) -> Bool { callers.contains { $0.waiting.contains(entity) } }
+
+    mutating func add(_ pending: Pending, _ entities: [[UInt8]]) {
+        callers.append((pending, Set(entities), RemakeReport(remade: 0, kept: [])))
+    }
+
+    /// - Parameter stored: what the journal returned: nil if the entity does not exist, with a state if events are missing.
+    /// - Returns: the callers that wait for nothing more.
+    mutating func finish(_ entity: [UInt8], _ stored: StoredState?) -> [(pending: Pending, report: RemakeReport)] {
+        for position in callers.indices where callers[position].waiting.remove(entity) != nil {
+            guard let stored else { continue }
+            if stored.state.isEmpty {
+                callers[position].report.remade += 1
+            } else {
+                callers[position].report.kept.append(String(decoding: entity, as: UTF8.self))
+            }
+        }
+        defer { callers.removeAll { $0.waiting.isEmpty } }
+        return callers.filter(\.waiting.isEmpty).map { ($0.pending, $0.report) }
+    }
+
+    mutating func take(where isOver: (_ arrived: Instant) -> Bool) -> [Origin] {
+        guard !callers.isEmpty else { return [] }
+        defer { callers.removeAll { isOver($0.pending.arrived) } }
+        return callers.filter { isOver($0.pending.arrived) }.map(\.pending.origin)
+    }
+}
+
+/// Rebuilds states from their events, on this replica alone.
+extension Engine {
+    /// For each request, as the node's loop replays them one after the other.
+    static let remakesMax = 256
+
+    func remake(_ entities: [[UInt8]], _ pending: Pending, _ replica: Replica) {
+        guard replica.shard != nil, !entities.isEmpty, entities.count <= Self.remakesMax else {
+            return respond(
+                to: pending.origin,
+                .failed(
+                    RequestFailure(
+                        .invalid, .malformed, "1 to \(Self.remakesMax) entities of a shard are made again at once")))
+        }
+        // States made by other code would be wrong.
+        guard mayServe(replica) else { return respond(to: pending.origin, .failed(unserved(replica))) }
+        for entity in entities { replica.shard!.remake(entity) }
+        replica.remakes.add(pending, entities)
+        advanceRemakes(of: replica)
+    }
+
+    /// Few at a time, so that other requests are not delayed.
+    private static let remakesAtOnce = 16
+
+    func advanceRemakes(of replica: Replica) {
+        guard replica.shard?.hasRemakes ?? false, replica.transfers.installing == nil else { return }
+        let underWay = replica.callers.parked.keys.count { $0.isRemake }
+        for load in replica.shard!.loadsForRemakes(limit: Self.remakesAtOnce - underWay) { want(load, replica) }
+    }
+
+    /// An entity's events have been read, if they all exist.
+    func remade(_ load: LoadRequest, _ result: LoadResult, _ replica: Replica) {
+        let entity = load.entity
+        guard !replica.shard!.isRemaking(entity) else {
+            // Too late: the journal has newer events.
+            if replica.remakes.isAwaited(entity) { replica.shard!.remake(entity) }
+            return
+        }
+        let name = String(decoding: entity, as: UTF8.self)
+        if replica.servingTerm != nil, replica.shard!.quarantines.contains(name) {
+            note(.release(name), in: replica)
+            recordNotes()
+        }
+        if result.state?.state.isEmpty ?? true { quarantine.remove(entity, of: replica.group) }
+        for remake in replica.remakes.finish(entity, result.state) {
+            let response = Response.json(remake.report)
+            // The answer also means that a quarantine is over, so it waits for the commit.
+            if replica.servingTerm != nil {
+                respondOnceConfirmed(response, after: replica.raft.lastIndex, for: remake.pending, in: replica)
+            } else {
+                respond(to: remake.pending.origin, response)
+            }
+        }
+        advanceRemakes(of: replica)
+    }
+
+}
+
+/// The requested entities that this program cannot read, each with its reason, up to a limit.
+struct Quarantine {
+    private var reasons: [GroupID: [[UInt8]: String]] = [:]
+    private static let countMax = 1_024
+
+    var count: Int { reasons.values.reduce(0) { $0 + $1.count } }
+
+    subscript(group: GroupID) -> [[UInt8]: String] { reasons[group] ?? [:] }
+
+    /// - Returns: whether it was added.
+    mutating func insert(_ entity: [UInt8], of group: GroupID, because reason: String) -> Bool {
+        guard reasons[group]?[entity] == nil, count < Self.countMax else { return false }
+        reasons[group, default: [:]][entity] = reason
+        return true
+    }
+
+    mutating func remove(_ entity: [UInt8], of group: GroupID) { reasons[group]?[entity] = nil }
+}
+
+extension Engine {
+    /// Logged once for each entity, so that the operator learns of it as well as the caller.
+    func noteQuarantine(of entity: [UInt8], _ reason: String, _ replica: Replica) {
+        guard quarantine.insert(entity, of: replica.group, because: reason) else { return }
+        notice("an entity is in quarantine", group: replica.group, detail: reason)
+    }
+}

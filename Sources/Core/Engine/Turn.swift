@@ -1,0 +1,310 @@
+internal import DequeModule
+internal import HoldfastEntities
+public import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// Performs what the groups ask for.
+extension Engine {
+    /// Marks the replica: it has something to send or to do at the end of this turn.
+    func touch(_ replica: Replica) {
+        guard !replica.isDirty else { return }
+        replica.isDirty = true
+        due.steps.append(replica)
+    }
+
+    /// Runs one step of a group's consensus and performs its outputs.
+    func step(_ replica: Replica, _ body: (inout RaftGroup, inout Outputs) -> Void) {
+        // Proposals of this turn gather in the outputs; take them out before another step adds to them.
+        drain(replica)
+        body(&replica.raft, &replica.outputs)
+        drain(replica)
+        touch(replica)
+    }
+
+    /// Appends a record to the log of a group that this node leads; nil if the group takes none now.
+    func propose(_ payload: [UInt8], in replica: Replica) -> (index: LogIndex, term: Term)? {
+        guard case .appended(let index, let term) = replica.raft.propose(.record, payload, into: &replica.outputs)
+        else { return nil }
+        touch(replica)
+        return (index, term)
+    }
+
+    private func drain(_ replica: Replica) {
+        if replica.outputs.isEmpty { return }
+        // Moved out first, as performing them may ask the group for more.
+        var taken = Outputs()
+        swap(&taken, &replica.outputs)
+        if let fault = taken.fault { return fail("group \(replica.group) cannot trust its log: \(fault)") }
+        persist(taken, of: replica)
+        let group = replica.group
+        for addressed in taken.messages {
+            send(addressed.message, of: group, to: addressed.to, isBulk: addressed.isBulk)
+        }
+        if !taken.durableMessages.isEmpty { sendOnceDurable(taken.durableMessages, group) }
+        for load in taken.loads {
+            outputs.entryLoads.append(
+                EngineOutputs.EntryLoad(
+                    group: group, peer: load.peer, from: load.from, through: load.through,
+                    bytesMax: settings.catchUpBytesMax))
+        }
+        for peer in taken.snapshotsWanted {
+            outputs.checkpointLoads.append(EngineOutputs.CheckpointLoad(group: group, peer: peer))
+        }
+        let hasCommitted = taken.committed != nil
+        let statusChanged = taken.statusChanged
+        let reads = taken.reads
+        taken.reset()
+        // Keeps the arrays' capacity.
+        if replica.outputs.isEmpty { swap(&taken, &replica.outputs) }
+
+        if hasCommitted { applyCommitted(replica) }
+        if statusChanged || hasCommitted { followRole(replica) }
+        if !reads.isEmpty { settle(reads, of: replica) }
+    }
+
+    /// Adds what a group wants on disk to the batch.
+    private func persist(_ wanted: Outputs, of replica: Replica) {
+        let group = replica.group
+        if wanted.hardStateChanged, !settings.broken.contains(.losePersistedTerm) {
+            let vote = settings.broken.contains(.losePersistedVote) ? nil : replica.raft.vote
+            disk.batch.hardState(group, term: replica.raft.term, vote: vote)
+        }
+        if let point = wanted.installedSnapshot { install(point, in: replica) }
+        if let from = wanted.truncateFrom, !settings.broken.contains(.dropTruncation) {
+            disk.batch.truncate(group, from: from)
+        }
+        if !wanted.entries.isEmpty { disk.batch.append(group, wanted.entries) }
+        if wanted.wantsPersistence { mark(replica) }
+    }
+
+    /// Once the next batch is durable, the group learns that everything up to now is.
+    private func mark(_ replica: Replica) {
+        let mark = replica.raft.persistenceMark
+        if let last = disk.after.marks.indices.last, disk.after.marks[last].group == replica.group {
+            disk.after.marks[last].mark = mark
+        } else {
+            disk.after.marks.append((replica.group, mark))
+        }
+    }
+
+    /// A message that depends on persisted state waits for the newest batch that may hold it.
+    private func sendOnceDurable(_ messages: [Outputs.Addressed], _ group: GroupID) {
+        let mustWait = disk.onceDurable { after in
+            for addressed in messages { after.messages.append((addressed.to, group, addressed.message)) }
+        }
+        guard !mustWait else { return }
+        for addressed in messages { send(addressed.message, of: group, to: addressed.to) }
+    }
+
+    /// The current batch is durable: send what waited for it.
+    public func persisted() {
+        let waiting = disk.completed()
+        for item in waiting.messages { send(item.message, of: item.group, to: item.to) }
+        for item in waiting.marks {
+            guard let replica = replica(item.group) else { continue }
+            step(replica) { raft, outputs in raft.persisted(item.mark, now: now, into: &outputs) }
+        }
+        outputs.reads += waiting.reads.filter { reads.contains($0.token) }
+        for item in waiting.checkpoints { checkpointWritten(item.group, item.index) }
+        for item in waiting.installations { installed(item.group, item.index) }
+        for item in waiting.parts { partStored(item.group, digest: item.digest) }
+        for item in waiting.trims { replica(item.group)?.raft.trimmed(before: item.index) }
+    }
+
+    /// Entries from the journal for a follower that is far behind; empty if they could not be read.
+    public func entriesLoaded(_ group: GroupID, for peer: NodeID, _ entries: [Entry], previousTerm: Term) {
+        guard let replica = replica(group) else { return }
+        step(replica) { raft, outputs in
+            raft.entriesLoaded(entries, previousTerm: previousTerm, for: peer, now: now, into: &outputs)
+        }
+    }
+
+    /// Ends the turn: lets the groups send what they have, closes the batch and the frames, and hands everything out.
+    public func flush(into result: inout EngineOutputs) {
+        recordNotes()
+        // A step of one group may touch others, as the directory's does, so the list may grow during the loop.
+        var next = 0
+        while next < due.steps.count {
+            let replica = due.steps[next]
+            next += 1
+            replica.isDirty = false
+            replica.raft.replicate(now: now, into: &replica.outputs)
+            drain(replica)
+            replica.callers.closeRound()
+        }
+        due.steps.removeAll(keepingCapacity: true)
+        gatherCommits()
+        gatherLoads()
+        gatherTrials()
+        if let batch = disk.begin(now: now) {
+            tally.batchOperations.record(Int64(batch.operations.count))
+            outputs.batch = batch
+        }
+        closeFrames()
+        swap(&result, &outputs)
+        outputs = EngineOutputs()
+    }
+
+    /// Whether there is something to write while the disk is idle: a shell may then flush before its turn ends.
+    public var isDiskIdle: Bool { disk.current == nil && !due.steps.isEmpty }
+
+    /// Whether a batch is under way or waiting: what a shutdown waits for.
+    public var isWriting: Bool { disk.isWriting }
+
+    /// The journal's views go by commit indexes, which are worth no flush of their own: they ride with a batch. A node
+    /// that stops leaves nothing behind that was answered and is not shown.
+    private func gatherCommits() {
+        guard isStopping || disk.isCommitDue(now: now, interval: settings.commitFlushInterval) else { return }
+        for replica in replicas where replica.raft.commit != replica.journaledCommit {
+            replica.journaledCommit = replica.raft.commit
+            disk.batch.commit(replica.group, replica.raft.commit)
+        }
+    }
+}
+
+extension Outputs {
+    /// Whether anything in it is for the disk.
+    var wantsPersistence: Bool {
+        hardStateChanged || truncateFrom != nil || !entries.isEmpty || installedSnapshot != nil
+    }
+}
+
+/// Applies what is committed, and answers those who waited for it.
+extension Engine {
+    /// Entries taken out of the log at once: bounds the copy.
+    private static let applyChunk = 256
+
+    func applyCommitted(_ replica: Replica) {
+        var directoryMoved = false
+        while replica.applied < replica.raft.commit, outputs.fault == nil {
+            let first = replica.applied.next
+            let last = min(replica.raft.commit, replica.applied + Self.applyChunk)
+            for entry in replica.raft.entries(from: first, through: last) {
+                guard let outcome = apply(entry, to: replica) else { return }
+                if let outcome {
+                    if !watches.isEmpty { tell(of: outcome.entity, in: replica) }
+                } else if let mark = replica.shard?.mark, mark == entry.index {
+                    checkpointAtMark(replica)
+                }
+                directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
+                answerWaiters(of: replica, at: entry, with: outcome)
+            }
+            replica.raft.applied(through: last)
+        }
+        releaseConfirmed(replica)
+        if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
+        if directoryMoved { directoryChanged() }
+        work(on: replica)
+    }
+
+    /// Applies one entry; nil after a fault.
+    private func apply(_ entry: Entry, to replica: Replica) -> Applied?? {
+        do throws(MalformedBytes) {
+            if replica.shard != nil {
+                defer { crashGuard.didRun() }
+                return .some(try replica.shard!.apply(entry) { crashGuard.willLoad($0, of: replica.kind) })
+            }
+            try replica.directory?.apply(entry)
+            return .some(nil)
+        } catch {
+            fail("entry \(entry.index) of group \(replica.group) is committed and cannot be read: \(error)")
+            return nil
+        }
+    }
+
+    private func answerWaiters(of replica: Replica, at entry: Entry, with applied: Applied?) {
+        while let waiter = replica.callers.next(through: entry.index) {
+            guard waiter.index == entry.index,
+                waiter.term == entry.term || settings.broken.contains(.answerByIndexAlone)
+            else {
+                respond(to: waiter.origin, .failed(.leadershipLost))
+                continue
+            }
+            if let applied {
+                if applied.reply.outcome.isRefusal {
+                    replica.tally.counts.refused += 1
+                } else {
+                    replica.tally.counts.committed += 1
+                }
+                tally.commitLatency.record((now - waiter.arrived).nanoseconds)
+                respond(to: waiter.origin, committed(applied.reply, in: replica))
+            } else {
+                respond(to: waiter.origin, .json(clusterMap()))
+            }
+        }
+    }
+
+    func committed(_ stored: StoredReply, in replica: Replica) -> Response {
+        if let refusal = refusal(stored.outcome) { return refusal }
+        return .committed(
+            Committed(
+                group: replica.group, shard: replica.shardNumber, index: stored.index, term: stored.term,
+                revision: stored.revision, reply: stored.outcome.json))
+    }
+
+    /// The answer to a command that did not take effect; nil for a reply.
+    func refusal(_ outcome: Outcome) -> Response? {
+        guard let message = outcome.refusalMessage else { return nil }
+        if outcome.isFatal { return .failed(.fatal(message)) }
+        if outcome.isMismatch { return .failed(RequestFailure(.invalid, .revisionMismatch, message)) }
+        return .refused(Refused(json: outcome.json, message: message))
+    }
+
+    /// Follows the group into and out of leadership.
+    func followRole(_ replica: Replica) {
+        let isServing =
+            replica.raft.isServing && replica.transfers.installing == nil && replica.applied >= replica.raft.commit
+        if let term = replica.servingTerm, !isServing || term != replica.raft.term {
+            dropLeadership(replica)
+            // While this node led, the directory may have recorded that the group went on without it.
+            membership.isFollowDue = true
+        }
+        if let leader = replica.raft.leader, leader != node { replica.formerOwner.followed(leader, now: now) }
+        if isServing, replica.servingTerm == nil {
+            replica.formerOwner.replaced(now: now)
+            replica.servingTerm = replica.raft.term
+            tally.leadershipsGained += 1
+            settleVersion(of: replica)
+            notice("leads the shard", group: replica.group, term: replica.raft.term, isMinor: true)
+        }
+        beginWork(of: replica)
+        if !replica.callers.queue.isEmpty,
+            replica.servingTerm != nil || replica.raft.leader.map({ $0 != node }) ?? false
+        {
+            for pending in replica.callers.takeQueue() { begin(pending) }
+        }
+        if let leader = replica.raft.leader, leader != replica.lastLeader {
+            replica.lastLeader = leader
+            // Forwarded requests follow the shard: the previous leader may be silent for long.
+            reroute(isOf: { $0.group == replica.group && $0.to != leader }, after: .again)
+        }
+    }
+
+    /// The outcome of what was proposed here and not committed is no longer known to this node; callers are told so.
+    private func dropLeadership(_ replica: Replica) {
+        replica.servingTerm = nil
+        tally.leadershipsLost += 1
+        notice("leads the shard no more", group: replica.group, term: replica.raft.term, isMinor: true)
+        replica.shard?.lostLeadership()
+        replica.comparison = Comparison()
+        replica.directory?.lostLeadership()
+        releaseCallers(of: replica)
+    }
+
+    /// The replica is given up: answer everybody who still waits for it.
+    func letGo(of replica: Replica) {
+        for origin in replica.remakes.take(where: { _ in true }) { respond(to: origin, .failed(.moving)) }
+        if replica.servingTerm != nil { dropLeadership(replica) } else { releaseCallers(of: replica) }
+        for pending in replica.callers.takeQueue() { respond(to: pending.origin, .failed(.moving)) }
+    }
+
+    private func releaseCallers(of replica: Replica) {
+        if !settings.broken.contains(.answerByIndexAlone) {
+            let failure = settings.broken.contains(.calledNotCommitted) ? RequestFailure.notLeader : .leadershipLost
+            for waiter in replica.callers.takeEntries() { respond(to: waiter.origin, .failed(failure)) }
+        }
+        for answer in replica.callers.takeAnswers() { respond(to: answer.origin, .failed(.notLeader)) }
+        for load in replica.callers.loads { for pending in replica.callers.takeParked(load) { dispatch(pending) } }
+    }
+}

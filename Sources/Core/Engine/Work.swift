@@ -1,0 +1,265 @@
+internal import HoldfastDirectory
+internal import HoldfastEntities
+internal import HoldfastJSON
+public import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// The shards' own work: messages between entities, timers and effects of the shards that this node owns.
+///
+/// A message is sent like any command, under a number that its receiver remembers. The sender's decision on the answer
+/// is recorded in the same entry as the completion of the message. This work has its own limits, apart from those of
+/// callers' requests.
+extension Engine {
+    /// Once in each term in which this node serves the shard. What it notes is logged before any decision of that term.
+    func beginWork(of replica: Replica) {
+        guard replica.servingTerm != nil, replica.shard?.isWorking == false, mayServe(replica) else { return }
+        replica.shard!.beginWork(
+            lineage: cluster.high ^ cluster.low | 1, effectsFrom: now + settings.effectPauseAtTakeover)
+        recordNotes(of: replica)
+    }
+
+    /// Begins the work that is due.
+    func work(on replica: Replica) {
+        guard replica.servingTerm != nil, replica.shard != nil, mayServe(replica) else { return }
+        for item in replica.shard!.takeWork(at: now, wall: time, except: workHolds) { begin(item, of: replica) }
+    }
+
+    private var workHolds: WorkHolds {
+        WorkHolds(
+            handlers: directory?.pausedEffects ?? [],
+            timersBefore: (directory?.timersHeldBefore).map { WallTime(milliseconds: $0) })
+    }
+
+    private func begin(_ item: WorkItem, of replica: Replica) {
+        switch item.order {
+        case .tell(let message): deliver(message, of: item, from: replica)
+        case .timer(let order):
+            decide(FollowUp(EncodedMessage(name: order.command, payload: order.payload.bytes)), for: item, in: replica)
+        case .perform(let order):
+            outputs.effects.append(
+                EngineOutputs.EffectRun(
+                    group: replica.group, work: item.id, effect: order.effect, payload: order.payload.bytes,
+                    entity: item.entity, key: key(of: item, order, in: replica)))
+        default: break
+        }
+    }
+
+    /// The id in `outbox list`, so that operators can find the effect, and the nonce. An effect from below format floor 3
+    /// has none, as programs of release 0.2 use the id alone.
+    private func key(of item: WorkItem, _ order: EffectOrder, in replica: Replica) -> String {
+        let id = "\(replica.name)-\(item.id)"
+        return order.nonce.map { "\(id)-\(String($0, radix: 16))" } ?? id
+    }
+
+    private func deliver(_ message: EntityMessage, of item: WorkItem, from replica: Replica) {
+        let shard = ShardID(kind: replica.kind, number: Int(replica.shardNumber))
+        // An earlier attempt may be under way, from this owner or the previous one.
+        var command = EntityCommand(
+            kind: message.kind, entity: Array(message.id.utf8), name: message.command, payload: message.payload.bytes,
+            request: .session(replica.shard!.request(for: item, message, from: shard)), attempt: .again)
+        // Without the sender's id: the receiver records it, and an erasure of the sender would not find it there.
+        command.caller = "\(replica.kind)/"
+        if settings.broken.contains(.sendUnnumbered) { command.request = nil }
+        dispatch(
+            Pending(
+                request: .command(command), origin: .work(replica.group, item.id, isDelivery: true), hops: 0,
+                arrived: now))
+    }
+
+    /// Decides a command that the shard sends itself; it completes the item.
+    private func decide(_ followUp: FollowUp, for item: WorkItem, in replica: Replica) {
+        let command = EntityCommand(
+            kind: replica.kind, entity: Array(item.entity.utf8), name: followUp.command,
+            payload: followUp.payload.bytes, request: nil)
+        var pending = Pending(
+            request: .command(command), origin: .work(replica.group, item.id, isDelivery: false), hops: 0, arrived: now)
+        pending.work = item.id
+        submit(pending, to: replica)
+    }
+
+    /// The answer to a message, or to a command that the shard sent itself.
+    func workAnswered(_ group: GroupID, _ id: UInt64, isDelivery: Bool, _ response: Response) {
+        // Otherwise another owner continues the work.
+        guard let replica = replica(group), replica.servingTerm != nil, let item = replica.shard?.workItem(id) else {
+            return
+        }
+        switch response {
+        case .committed, .answered: if isDelivery { conclude(item, isDone: true, in: replica) }
+        case .refused: if isDelivery { conclude(item, isDone: false, in: replica) }
+        case .document: break
+        case .failed(let failure) where isDelivery:
+            // A command that crashes processes is recorded at the receiver, like a refusal.
+            if failure.failure.code == .fatal { return conclude(item, isDone: false, in: replica) }
+            replica.shard!.giveBack(
+                id, because: failure.failure.message, at: now, first: settings.workPause, longest: settings.workPauseMax
+            )
+        case .failed(let failure): undecided(item, failure, in: replica)
+        }
+    }
+
+    private func undecided(_ item: WorkItem, _ failure: RequestFailure, in replica: Replica) {
+        switch failure.outcome {
+        // The entry is in the log and completes the item if it commits. If it does not, there will be another owner.
+        case .unknown: break
+        case .notCommitted:
+            replica.shard!.giveBack(
+                item.id, because: failure.failure.message, at: now, first: settings.workPause,
+                longest: settings.workPauseMax)
+        case .invalid where failure.failure.code == .conflict: break
+        case .invalid where failure.failure.code == .quarantined:
+            replica.shard!.giveBack(
+                item.id, because: failure.failure.message, at: now, first: .seconds(1), longest: .seconds(60))
+        case .invalid: park(item, because: failure.failure.message, in: replica)
+        }
+    }
+
+    /// The receiver or handler accepted or refused it.
+    private func conclude(_ item: WorkItem, isDone: Bool, in replica: Replica) {
+        let followUp: FollowUp? =
+            switch item.order {
+            case .tell(let message): isDone ? message.replied : message.refused
+            case .perform(let order): isDone ? order.done : order.failed
+            default: nil
+            }
+        if let followUp { return decide(followUp, for: item, in: replica) }
+        note(.done([item.id]), in: replica)
+    }
+
+    /// A handler has returned.
+    public func effectEnded(_ group: GroupID, _ id: UInt64, _ end: EffectEnd) {
+        guard let replica = replica(group), replica.servingTerm != nil, let item = replica.shard?.workItem(id) else {
+            return
+        }
+        switch end {
+        case .done: conclude(item, isDone: true, in: replica)
+        case .failed(let reason, let pause):
+            // A pause that the other side asked for does not double.
+            replica.shard!.giveBack(
+                id, because: reason, at: now, first: pause ?? settings.effectPause,
+                longest: pause ?? settings.effectPauseMax)
+        case .givenUp(let reason):
+            if case .perform(let order) = item.order, order.failed != nil {
+                return conclude(item, isDone: false, in: replica)
+            }
+            park(item, because: reason, in: replica)
+        }
+    }
+
+    private func park(_ item: WorkItem, because reason: String, in replica: Replica) {
+        notice(
+            "a message or an effect waits for an operator: see outbox list --parked", group: replica.group,
+            detail: reason)
+        note(.park(Parked(work: item.id, reason: reason)), in: replica)
+    }
+
+    /// Work that a shard with a replica here still has to do, without parked items. For tests and the simulator.
+    package var unfinishedWork: String? {
+        for replica in replicas {
+            if let item = replica.shard?.allWork.first(where: { $0.parked == nil }) {
+                return "\(replica.name): \(item)"
+            }
+        }
+        return nil
+    }
+
+    // MARK: Notes
+
+    /// Notes that concern only the shard share one entry at the end of the turn.
+    func note(_ action: Action, in replica: Replica) {
+        replica.shard!.note(action)
+        due.notes.append(replica)
+    }
+
+    func recordNotes() {
+        guard !due.notes.isEmpty else { return }
+        let replicas = due.notes
+        due.notes.removeAll(keepingCapacity: true)
+        for replica in replicas where replica.servingTerm != nil { recordNotes(of: replica) }
+    }
+
+    private func recordNotes(of replica: Replica) {
+        // While a backup fences the shard, or the disk is full, nothing is recorded.
+        guard replica.shard!.hasNotes else { return }
+        let mayWrite = !disk.isImpaired || settings.broken.contains(.ignoreFullDisk)
+        guard mayWrite, !isFenced(replica), let payload = replica.shard!.noteRecord(wall: time, at: now, salt: salt()),
+            propose(payload, in: replica) != nil
+        else { return due.notes.append(replica) }
+        replica.shard!.notesRecorded()
+    }
+}
+
+/// How a handler's attempt at an effect ended.
+public enum EffectEnd: Hashable, Sendable {
+    case done
+    /// To be tried again: after exactly this long if the other side said so, otherwise after a pause that doubles.
+    case failed(_ reason: String, retryAfter: Span? = nil)
+    /// Retrying does not help: it waits for an operator.
+    case givenUp(String)
+}
+
+extension ShardWork {
+    /// Nil if the item is not a message, timer or effect.
+    fileprivate init?(_ item: WorkItem, _ attempts: FailedAttempts) {
+        self.init(
+            number: item.id, entity: item.entity, type: "", payload: "", since: item.since, due: item.due,
+            attempts: attempts.count, problem: attempts.reason, parked: item.parked)
+        let json: JSONText
+        switch item.order {
+        case .tell(let message):
+            (type, toKind, toEntity, command) = ("message", message.kind, message.id, message.command)
+            json = message.payload
+        case .timer(let order):
+            (type, name, command, every) = ("timer", order.name, order.command, order.every)
+            (cron, zone) = (order.schedule?.cron, order.schedule?.zone)
+            json = order.payload
+        case .perform(let order):
+            (type, name) = ("effect", order.effect)
+            json = order.payload
+        default: return nil
+        }
+        payload = String(decoding: json.bytes, as: UTF8.self)
+    }
+}
+
+extension Engine {
+    func tellWork(_ pending: Pending, _ replica: Replica, after: UInt64, isParkedOnly: Bool) {
+        guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
+        let items = shard.allWork.filter { $0.id > after && (!isParkedOnly || $0.parked != nil) }.prefix(
+            ShardWork.pageMax)
+        let list = items.compactMap { ShardWork($0, shard.attempts(of: $0.id)) }
+        respondOnceConfirmed(.json(list), after: replica.applied, for: pending, in: replica)
+    }
+
+    func settleWork(_ pending: Pending, _ replica: Replica, _ work: UInt64, isDropped: Bool) {
+        guard replica.shard != nil else { return respond(to: pending.origin, .failed(.notLeader)) }
+        guard let item = replica.shard!.workItem(work) else {
+            return respond(
+                to: pending.origin,
+                .failed(
+                    RequestFailure(
+                        .invalid, .notFound,
+                        "\(replica.name)-\(work) is not waiting: it is done, or was never there")))
+        }
+        guard isDropped || item.parked != nil else {
+            return respond(
+                to: pending.origin,
+                .failed(
+                    RequestFailure(
+                        .invalid, .conflict,
+                        "\(replica.name)-\(work) is not parked: it is tried again by itself")))
+        }
+        let last = replica.raft.lastIndex
+        note(isDropped ? .drop(work) : .retry(work), in: replica)
+        recordNotes()
+        guard replica.raft.lastIndex > last else {
+            // It is recorded as soon as the shard can append entries. Asking again gives the result.
+            return respond(to: pending.origin, .failed(.notLeader))
+        }
+        notice(
+            isDropped
+                ? "an operator dropped a message, timer or effect" : "an operator retried a message, timer or effect",
+            group: replica.group)
+        respondOnceConfirmed(.document(Array("{}".utf8)), after: replica.raft.lastIndex, for: pending, in: replica)
+    }
+}

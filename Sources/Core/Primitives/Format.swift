@@ -1,0 +1,33 @@
+/// Versions of everything that Holdfast writes and sends: log entries, checkpoints, the directory's events, and
+/// messages.
+///
+/// A cluster's *floor* is the version that every member can read. Until an operator raises it, newer programs write and
+/// send what older ones read, so that a rolling upgrade can be reversed.
+public enum FormatVersion {
+    /// Release 0.1. Its data is read and migrated; its nodes and clients are refused.
+    public static let first: UInt32 = 1
+    /// Wire version 2 and entry format 2: shards have an age, entities can send messages and set timers and effects, a
+    /// fingerprint is a hash of the payload's canonical JSON, and the shard assigns the places of sessions.
+    public static let second: UInt32 = 2
+    /// Wire version 3, without changes for clients. Effects have a nonce, which makes their keys unique across clusters.
+    public static let third: UInt32 = 3
+    /// The oldest version that this program writes and speaks: that of the release before.
+    public static let oldest: UInt32 = second
+    public static let newest: UInt32 = third
+
+}
+
+/// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.
+public enum Limits {
+    /// UTF-8 bytes of an entity id.
+    public static let entityIDBytes = 1...512
+    /// Bytes of one command, query or event, encoded.
+    public static let payloadBytesMax = 1 << 20
+    /// Bytes of an idempotency key (`Idempotency-Key`, `--request-id`).
+    public static let requestKeyBytes = 1...255
+    public static let shardsPerKindMax = 4_096
+    public static let groupsPerNodeMax = 10_000
+    public static let nodesMax = 100
+    /// UTF-8 bytes of a kind's, command's or node's name.
+    public static let nameBytes = 1...64
+}

@@ -1,0 +1,142 @@
+public import HoldfastDirectory
+public import HoldfastPrimitives
+
+/// What a client or a joining node needs for routing: members, kinds, and the shards' owners as the answering node
+/// knows them.
+public struct ClusterMap: Codable, Sendable {
+    public var cluster: UniqueID
+    /// The node that answered.
+    public var node: NodeID
+    /// The index of the newest directory entry that it has applied.
+    public var directoryIndex: UInt64
+    public var members: [Member]
+    public var kinds: [KindRecord]
+    /// The owner of group `n + 1`; 0 if unknown.
+    public var owners: [UInt32]
+    /// Handlers whose effects an operator has paused; nil from an older program.
+    public var pausedEffects: [String]?
+
+    package init(
+        cluster: UniqueID, node: NodeID, directoryIndex: UInt64, members: [Member], kinds: [KindRecord],
+        owners: [UInt32], pausedEffects: [String]? = nil
+    ) {
+        self.cluster = cluster
+        self.node = node
+        self.directoryIndex = directoryIndex
+        self.members = members
+        self.kinds = kinds
+        self.owners = owners
+        self.pausedEffects = pausedEffects
+    }
+}
+
+/// Members, owners, and how far replicas are behind.
+public struct ClusterStatus: Codable, Sendable {
+    public var cluster: UniqueID
+    /// The directory's leader, which answered.
+    public var coordinator: NodeID
+    public var members: [MemberState]
+    public var shards: [ShardState]
+    /// What each reachable member runs; nil from an older coordinator.
+    public var programs: [RunningKinds]?
+    /// Timers that were due before this, in milliseconds since 1970, wait for an operator; nil if none do.
+    public var timersHeldBefore: Int64?
+    /// The format that every member can read, and that the cluster writes (`FormatVersion`); nil from an older
+    /// coordinator.
+    public var format: UInt32?
+
+    public struct MemberState: Codable, Sendable {
+        public var node: NodeID
+        public var name: String
+        public var address: String
+        public var status: MemberStatus
+        public var isReachable: Bool
+        /// Shards that it owns, and shards of which it has a replica.
+        public var owned: Int
+        public var replicas: Int
+        /// How far its wall clock is ahead of the coordinator's, in milliseconds; nil without a recent message.
+        public var clockAhead: Int64?
+        /// Its disk is full or cannot be written; nil if unknown.
+        public var isDiskImpaired: Bool?
+        /// The newest format that its program can read; nil if unknown.
+        public var format: UInt32?
+
+        package init(
+            node: NodeID, name: String, address: String, status: MemberStatus, isReachable: Bool, owned: Int,
+            replicas: Int
+        ) {
+            self.node = node
+            self.name = name
+            self.address = address
+            self.status = status
+            self.isReachable = isReachable
+            self.owned = owned
+            self.replicas = replicas
+        }
+    }
+
+    public struct ShardState: Codable, Sendable {
+        /// `counter/7`; `directory` for group 0.
+        public var shard: String
+        public var group: GroupID
+        public var owner: NodeID?
+        public var term: Term?
+        public var voters: [NodeID]
+        public var learners: [NodeID]
+        /// The nodes that should have replicas.
+        public var wanted: [NodeID]
+        /// How many replicas there will be with the members that are up. More than `wanted` has, until the coordinator
+        /// has planned.
+        public var copies: Int
+        public var commit: LogIndex?
+        /// How many entries each member was behind at the owner's last report.
+        public var behind: [Lag]
+
+        package init(
+            shard: String, group: GroupID, owner: NodeID? = nil, term: Term? = nil, voters: [NodeID],
+            learners: [NodeID], wanted: [NodeID], copies: Int, commit: LogIndex? = nil, behind: [Lag]
+        ) {
+            self.shard = shard
+            self.group = group
+            self.owner = owner
+            self.term = term
+            self.voters = voters
+            self.learners = learners
+            self.wanted = wanted
+            self.copies = copies
+            self.commit = commit
+            self.behind = behind
+        }
+    }
+
+    public struct Lag: Codable, Hashable, Sendable {
+        public var node: NodeID
+        public var entries: UInt64
+
+        package init(node: NodeID, entries: UInt64) {
+            self.node = node
+            self.entries = entries
+        }
+    }
+
+    /// Whether every shard has an owner and all wanted replicas, and no change is under way.
+    public var isSettled: Bool {
+        shards.allSatisfy { shard in
+            shard.owner != nil && shard.voters == shard.wanted && shard.voters.count >= shard.copies
+                && (shard.learners.isEmpty || shard.group == .directory)
+        }
+    }
+
+    package init(
+        cluster: UniqueID, coordinator: NodeID, members: [MemberState], shards: [ShardState],
+        programs: [RunningKinds]? = nil, timersHeldBefore: Int64? = nil, format: UInt32? = nil
+    ) {
+        self.cluster = cluster
+        self.coordinator = coordinator
+        self.members = members
+        self.shards = shards
+        self.programs = programs
+        self.timersHeldBefore = timersHeldBefore
+        self.format = format
+    }
+}

@@ -1,0 +1,245 @@
+import HoldfastJSON
+public import HoldfastPrimitives
+
+extension ShardMachine {
+    /// Begins a checkpoint of the current state.
+    ///
+    /// Then load what `loadsForCheckpoint` returns until `makeCheckpoint` gives the checkpoint, write it, and call
+    /// `checkpointWritten`. Commands and entries go on meanwhile.
+    /// - Returns: the index of the checkpoint, which is `applied`; nil while another is under way or if nothing was
+    ///   applied since the last.
+    /// - Complexity: linear in the changes since the last; encodes nothing.
+    public mutating func beginCheckpoint() -> LogIndex? {
+        // A checkpoint at the same index as the last one stores states that were rebuilt.
+        guard checkpoint == nil, applied > writtenCheckpoint || (dirtyEntries > 0 && applied > .zero) else {
+            return nil
+        }
+        var result = ShardCheckpoint(
+            index: applied, term: appliedTerm, checksum: appliedChecksum,
+            forgottenOpened: sessions.forgottenOpened, keysForgottenThrough: keys.forgottenThrough, meta: [])
+        result.rest = ShardMeta(
+            keys: keys, clock: clock,
+            work: settings.broken.contains(.forgetWork) ? WorkTable(next: work.next) : work.content, version: version,
+            graveyard: graveyard, quarantines: quarantines)
+        (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
+        let taken = lanes.takeChanges().rows
+        if !settings.broken.contains(.forgetLanes) { result.sessions += taken }
+        result.keys = keys.takeChanges()
+        result.scrubs = scrubs
+        scrubs = []
+        if settings.broken.contains(.forgetSessionsAtCheckpoint) { result.sessions = [] }
+        if settings.broken.contains(.forgetKeysAtCheckpoint) { result.keys = [] }
+        var missing = 0
+        var captured: [CheckpointUnderWay.Captured] = []
+        for position in entities.takeChanged() {
+            let content = content(of: position)
+            if content == nil { missing += 1 }
+            entities.slots[position].checkpointPosition = captured.count
+            captured.append(
+                CheckpointUnderWay.Captured(
+                    position: position, content: content, unapplied: entities.slots[position].unapplied.count))
+            if content != nil { letGo(position) }
+        }
+        dirtyEntries = 0
+        dirtyBytes = 0
+        checkpoint = CheckpointUnderWay(
+            checkpoint: result, entities: captured, missing: missing, hasRenewals: hasRenewals)
+        hasRenewals = false
+        return applied
+    }
+
+    /// Up to `limit` loads that the checkpoint needs, each returned once.
+    public mutating func loadsForCheckpoint(limit: Int) -> [LoadRequest] {
+        guard var underWay = checkpoint, !underWay.isMade, underWay.missing > 0 else { return [] }
+        checkpoint = nil
+        defer { checkpoint = underWay }
+        var requests = underWay.remakes.map {
+            load(of: $0, isRemake: true)
+        }
+        underWay.remakes = []
+        while requests.count < limit, underWay.nextLoad < underWay.entities.count {
+            let captured = underWay.entities[underWay.nextLoad]
+            underWay.nextLoad += 1
+            guard captured.content == nil else { continue }
+            requests.append(load(of: entities.slots[captured.position].id, isRemake: false))
+        }
+        return requests
+    }
+
+    /// The checkpoint, once, when all its loads are in; nil before and after.
+    public mutating func makeCheckpoint() -> ShardCheckpoint? {
+        guard let underWay = checkpoint, !underWay.isMade, underWay.missing == 0 else { return nil }
+        var result = underWay.checkpoint
+        result.entities.reserveCapacity(underWay.entities.count)
+        for captured in underWay.entities {
+            guard let content = captured.content else { continue }
+            if case .nothing = content { continue }
+            result.entities.append(row(of: captured.position, content))
+        }
+        checkpoint?.isMade = true
+        // From here on only the indexes are needed.
+        checkpoint?.checkpoint = ShardCheckpoint(
+            index: result.index, term: result.term, checksum: result.checksum,
+            forgottenOpened: result.forgottenOpened, keysForgottenThrough: result.keysForgottenThrough, meta: [])
+        return result
+    }
+
+    /// The checkpoint at `index` is durable, so its states may leave memory.
+    public mutating func checkpointWritten(_ index: LogIndex) {
+        guard let underWay = checkpoint, underWay.isMade, underWay.checkpoint.index == index else {
+            preconditionFailure("no checkpoint at \(index) was made")
+        }
+        checkpoint = nil
+        writtenCheckpoint = index
+        keys.changesWritten()
+        for captured in underWay.entities { entities.settleAfterCheckpoint(captured.position) }
+    }
+}
+
+/// A checkpoint between fixing its index and writing it.
+///
+/// It refers to immutable state values, so entries can be applied meanwhile.
+struct CheckpointUnderWay: Sendable {
+    var checkpoint: ShardCheckpoint
+    var entities: [Captured]
+    /// How many of `entities` have no content yet.
+    var missing: Int
+    /// The first of `entities` whose load has not been requested.
+    var nextLoad = 0
+    /// Entities whose stored state could not be read: rebuild them from events.
+    var remakes: [[UInt8]] = []
+    /// Whether it has states that were rebuilt because other code had made them.
+    var hasRenewals = false
+    var isMade = false
+
+    struct Captured: Sendable {
+        /// Its index in the entity table.
+        var position: Int
+        /// Nil while it is being loaded.
+        var content: EntityRow.Content?
+        /// During the load: how many of the slot's unapplied events are before the checkpoint's index.
+        var unapplied: Int
+    }
+}
+
+extension EntitySlot {
+    /// The committed state for a checkpoint; nil if it is not loaded.
+    var checkpointContent: EntityRow.Content? {
+        switch base {
+        case .notLoaded: nil
+        case .value(let value, let revision):
+            unapplied.isEmpty
+                ? .value(value, revision: revision)
+                : .halted(value, revision: revision, unapplied: unapplied)
+        case .unreadable(let state, _):
+            .stored(
+                StoredState(
+                    revision: state.revision, state: state.state, version: state.version,
+                    unapplied: EventRun.text(unapplied)))
+        }
+    }
+}
+
+/// A shard's replicated state that has no rows of its own in a checkpoint.
+struct ShardMeta: Sendable {
+    var buckets: [KeyTable.Bucket] = []
+    /// As `KeyTable.newest`.
+    var newestKey = Int64.min
+    /// Nil until the shard has an entry of format 2.
+    var age: ShardAge?
+    /// The time of the newest entry's decision.
+    var now = WallTime.zero
+
+    var work = WorkTable()
+    /// As `ShardMachine.version`.
+    var version: UInt32 = 1
+    var graveyard = Graveyard()
+    /// As `ShardMachine.quarantines`.
+    var quarantines: Set<String> = []
+
+    init(
+        keys: KeyTable, clock: ShardClock, work: WorkTable, version: UInt32, graveyard: Graveyard,
+        quarantines: Set<String>
+    ) {
+        self.graveyard = graveyard
+        self.quarantines = quarantines
+        self.work = work
+        self.version = version
+        buckets = Array(keys.buckets)
+        newestKey = keys.newest
+        age = clock.age
+        now = clock.now
+    }
+
+    init(json: [UInt8]) throws(MalformedBytes) {
+        if json.isEmpty { return }
+        do throws(JSONError) {
+            let form = try JSON.decode(Form.self, from: json)
+            newestKey = form.newestKey
+            age = form.age.map(ShardAge.init)
+            now = WallTime(milliseconds: form.now ?? 0)
+            work = WorkTable(
+                items: try form.work.map(WorkItem.list) ?? [], next: form.nextWork ?? 1, lineage: form.lineage ?? 0)
+            version = form.version ?? 1
+            graveyard = form.graveyard ?? Graveyard()
+            graveyard.hasBlanks = form.hasBlanks ?? false
+            quarantines = Set(form.quarantines ?? [])
+            buckets = form.keyBuckets.map {
+                KeyTable.Bucket(through: LogIndex($0.through), count: $0.count, newest: $0.newest)
+            }
+        } catch {
+            throw MalformedBytes("the checkpoint's meta value cannot be read: \(error)")
+        }
+        guard buckets.allSatisfy({ (1...ShardMeta.bucketCountMax).contains($0.count) }) else {
+            throw MalformedBytes("the checkpoint's meta value has an impossible key count")
+        }
+    }
+
+    /// - Complexity: linear in open work items, which may be thousands: do not call it on the node's loop.
+    func json() -> [UInt8] {
+        var form = Form(
+            newestKey: newestKey,
+            keyBuckets: buckets.map { Form.Bucket(through: $0.through.rawValue, count: $0.count, newest: $0.newest) },
+            age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
+        if version > 1 { form.version = version }
+        if !graveyard.isEmpty { form.graveyard = graveyard }
+        if graveyard.hasBlanks { form.hasBlanks = true }
+        if !quarantines.isEmpty { form.quarantines = quarantines.sorted() }
+        if work.next > 1 {
+            form.work = WorkItem.json(of: work.items.values)
+            form.nextWork = work.next
+            form.lineage = work.lineage
+        }
+        do throws(JSONError) {
+            return try JSON.encode(form)
+        } catch {
+            preconditionFailure("integers have JSON, but: \(error)")
+        }
+    }
+
+    private static let bucketCountMax = 1 << 32
+
+    private struct Form: Codable {
+        var newestKey: Int64
+        var keyBuckets: [Bucket]
+        /// Written from format 2 on.
+        var age: Int64?
+        var now: Int64?
+        var work: JSONText?
+        var nextWork: UInt64?
+        var lineage: UInt64?
+        /// Written once it is above 1.
+        var version: UInt32?
+        /// Written once an entity was erased.
+        var graveyard: Graveyard?
+        /// Concerns this replica only.
+        var hasBlanks: Bool?
+        var quarantines: [String]?
+
+        struct Bucket: Codable {
+            var through: UInt64
+            var count: Int
+            var newest: Int64
+        }
+    }
+}

@@ -1,0 +1,329 @@
+import DequeModule
+import HoldfastEntities
+import HoldfastJSON
+public import HoldfastPrimitives
+
+/// A command from the wire: neither typed nor checked.
+public struct CommandRequest: Hashable, Sendable {
+    /// UTF-8, `Limits.entityIDBytes` long.
+    public var entity: [UInt8]
+    /// The command's stable name.
+    public var name: String
+    /// The command as JSON, at most `Limits.payloadBytesMax` bytes.
+    public var payload: [UInt8]
+    /// Nil if the caller does not need exactly-once.
+    public var request: RequestID?
+    public var attempt: Attempt
+    /// The entity's expected revision; nil for any. Not part of the fingerprint.
+    public var expectedRevision: UInt64?
+    /// Whether a lost process may have had it.
+    public var isDoubtful = false
+    /// The caller, if known.
+    public var caller: String?
+    /// The shard's work item that this command belongs to; nil for a caller's command.
+    @usableFromInline package var work: UInt64?
+
+    @inlinable public init(
+        entity: [UInt8], name: String, payload: [UInt8], request: RequestID? = nil, attempt: Attempt = .first
+    ) {
+        self.entity = entity
+        self.name = name
+        self.payload = payload
+        self.request = request
+        self.attempt = attempt
+    }
+}
+
+/// The result of deciding a command in a forked copy.
+public enum Trial: Hashable, Sendable {
+    case none
+    case survived
+    /// The copy crashed.
+    case fatal
+}
+
+extension ShardMachine {
+    /// Decides a command on the newest state.
+    ///
+    /// Only on a leader that has applied everything in its log that it has not proposed itself, including an entry of
+    /// its own term.
+    /// - Parameters:
+    ///   - wall: the time of the members' clocks. The recorded time never goes back.
+    ///   - instant: on this node's monotonic clock, which advances the shard's age.
+    ///   - salt: 128 new random bits.
+    ///   - trial: the result after `.mustBeTried`.
+    ///   - floor: the cluster's format floor.
+    /// - Complexity: one decode, one `decide`, and one encode each of events and reply.
+    public mutating func submit(
+        _ command: CommandRequest, wall: WallTime, at instant: Instant = .zero, salt: UniqueID = .zero,
+        trial: Trial = .none,
+        floor: UInt32 = FormatVersion.newest
+    ) -> Submission {
+        clock.read(at: instant, wall: wall)
+        do throws(Failure) {
+            let known = entities.position(of: command.entity)
+            try check(command, isKnown: known != nil)
+            let fingerprint = CommandFingerprint(command)
+            try checkWork(of: command)
+            let earlier = try earlierAttempt(of: command, fingerprint)
+            if case .answered(let submission) = earlier { return submission }
+            try checkDoubts(of: command.entity)
+            var load = load(of: command.entity, wantsState: false)
+            if case .keyUnknown(let key) = earlier { load.key = key }
+            guard let position = known ?? newSlot(of: command.entity) else {
+                load.wantsState = true
+                return .needs(load)
+            }
+            switch entities.slots[position].standing(on: .newest) {
+            case .quarantined(let reason): throw Self.quarantined(command.entity, reason)
+            case .notLoaded:
+                load.wantsState = true
+                return .needs(load)
+            case .ready(let value, let revision):
+                entities.settle(position)
+                if load.key != nil { return .needs(load) }
+                let isExpected = command.expectedRevision ?? revision == revision
+                if command.attempt == .afterLoss || command.isDoubtful, trial == .none, isExpected {
+                    return .mustBeTried
+                }
+                return try decide(
+                    command, fingerprint, at: position, value: value, revision: revision, salt: salt, trial,
+                    floor: floor)
+            }
+        } catch {
+            return .reject(error)
+        }
+    }
+
+    private mutating func decide(
+        _ command: CommandRequest, _ fingerprint: CommandFingerprint, at position: Int, value: any EntityValue,
+        revision: UInt64, salt: UniqueID, _ trial: Trial, floor: UInt32
+    ) throws(Failure) -> Submission {
+        let wall = clock.time
+        let details = EntryRecord.Details(age: clock.reading, version: runtime.version, salt: salt)
+        var record = EntryRecord(
+            entity: command.entity, firstRevision: revision + 1, events: RecordedOutcome.noEvents,
+            request: command.request, fingerprint: fingerprint.recorded, reply: [], recordedAt: wall, details: details)
+        var proposal = Proposal(
+            position: position, value: nil, revision: revision, request: command.request,
+            fingerprint: fingerprint.recorded, outcome: Outcome(json: []), recordedAt: wall, age: details.age)
+        var context = Context(
+            entity: command.entity, revision: revision, now: Moment(wall), caller: command.caller,
+            request: command.request, salt: salt)
+        context.isOwn = command.work != nil
+        let decided: Decided
+        if let expected = command.expectedRevision, expected != revision {
+            decided = .unchanged(.mismatch(expected: expected, revision: revision), [])
+        } else {
+            decided =
+                trial == .fatal
+                ? .unchanged(.fatal, [])
+                : value.decide(
+                    command: command.name, payload: command.payload, in: context)
+        }
+        switch decided {
+        case .failed(let failure):
+            guard let outcome = verdict(on: command, failure) else { throw failure }
+            record.reply = try RecordedOutcome.encoded(outcome)
+            proposal.outcome = outcome
+        case .unchanged(let outcome, let actions):
+            guard isRecordedWithoutEvents(command) || !actions.isEmpty || (trial == .fatal && command.request != nil)
+            else {
+                return .answer(Answer(outcome: outcome, revision: revision), after: restsOn(position))
+            }
+            record.reply = try RecordedOutcome.encoded(outcome)
+            proposal.outcome = outcome
+            proposal.actions = actions
+        case .changed(let events, let count, let next, let reply, let actions):
+            record.events = events
+            record.reply = reply
+            proposal.value = next
+            proposal.revision = revision + UInt64(count)
+            proposal.outcome = Outcome(json: reply)
+            proposal.actions = actions
+        }
+        try complete(&proposal, of: command, &record, floor: floor)
+        return .propose(StagedRecord(record.encoded(), proposal))
+    }
+
+    /// A decision without events needs no record, unless another copy of the request may still arrive: it must not take
+    /// effect after a refusal was answered. This cannot be excluded for idempotency keys, so their outcomes are always
+    /// recorded.
+    @inline(__always)
+    private func isRecordedWithoutEvents(_ command: CommandRequest) -> Bool {
+        switch command.request {
+        case nil: command.work != nil
+        case .session(let request): command.attempt != .first || request.isLane
+        case .key: true
+        }
+    }
+
+    /// Decides a command and drops the result: for a forked copy, which may crash.
+    public func rehearse(_ command: CommandRequest) {
+        guard let position = entities.position(of: command.entity),
+            case .ready(let value, _) = entities.slots[position].standing(on: .newest)
+        else { return }
+        _ = value.decide(
+            command: command.name, payload: command.payload,
+            in: Context(entity: command.entity, revision: 0, now: Moment(clock.now), caller: command.caller))
+    }
+
+    /// The index through which the log must be committed before an answer from the slot's newest state may be sent.
+    @inline(__always)
+    func restsOn(_ position: Int) -> LogIndex {
+        if settings.broken.contains(.tellUncommitted) { return .zero }
+        return entities.slots[position].proposals > 0 ? entities.slots[position].lastProposal : applied
+    }
+
+    @inline(__always)
+    private func check(_ command: CommandRequest, isKnown: Bool) throws(Failure) {
+        if !isKnown { try EntityID.validate(command.entity) }
+        guard Limits.nameBytes.contains(command.name.utf8.count) else {
+            throw Failure(.unknownCommand, "\(runtime.name) has no command of that name")
+        }
+        guard command.payload.count <= Limits.payloadBytesMax else {
+            throw Failure(
+                .tooLarge,
+                "\(command.name) has \(command.payload.count) bytes; at most \(Limits.payloadBytesMax) fit")
+        }
+    }
+
+    static func quarantined(_ entity: [UInt8], _ reason: String) -> Failure {
+        Failure(
+            .quarantined,
+            "\(String(decoding: entity, as: UTF8.self)) has what this version of the program cannot read: \(reason). Its events are kept, and a "
+                + "version that can read them will go on with it")
+    }
+
+    /// The last decision is in the log.
+    public mutating func proposed(_ record: StagedRecord, at index: LogIndex, term: Term) {
+        precondition(
+            index > applied && index > (proposals.queue.last?.index ?? .zero),
+            "entry \(index) proposed after \(proposals.queue.last?.index ?? applied)")
+        let position = record.proposal.position
+        noteProposed(record.proposal.actions, of: entities.slots[position].id)
+        entities.slots[position].proposals += 1
+        entities.slots[position].lastProposal = index
+        if let value = record.proposal.value {
+            entities.slots[position].newest = value
+            entities.slots[position].newestRevision = record.proposal.revision
+        }
+        entities.settle(position)
+        proposals.append(
+            Proposals.Logged(index: index, term: term, record: record), entity: entities.slots[position].id)
+    }
+}
+
+/// The effect of a leader's decision once it is committed.
+struct Proposal: Sendable {
+    /// The entity's index in the table. It is not evicted while it has proposals.
+    var position: Int
+    /// The state that the events lead to; nil if there are none.
+    var value: (any EntityValue)?
+    /// The entity's revision after it.
+    var revision: UInt64
+    var request: RequestID?
+    var fingerprint: UInt64
+    var outcome: Outcome
+    var recordedAt: WallTime
+    var age: ShardAge
+    var actions: [Action] = []
+}
+
+/// What the leader has proposed, oldest first, and the requests that it answers.
+struct Proposals: Sendable {
+    private(set) var queue: Deque<Logged> = []
+    private var sessions: [UInt64: Session] = [:]
+    private var numbered: [Numbered: Pending] = [:]
+    private var keys: [KeyTable.Key: Pending] = [:]
+
+    /// A record in the leader's log that is not committed yet.
+    struct Logged: Sendable {
+        var index: LogIndex
+        var term: Term
+        var record: StagedRecord
+    }
+
+    struct Pending: Sendable {
+        var index: LogIndex
+        var fingerprint: UInt64
+    }
+
+    /// One client's requests under way.
+    struct Session: Sendable {
+        /// As of the newest of them.
+        var opened: Int64
+        var acknowledgedBelow: UInt64 = 0
+        var count = 0
+        fileprivate var highestNumber: UInt64 = 0
+    }
+
+    private struct Numbered: Hashable {
+        var client: UInt64
+        var opened: Int64
+        var number: UInt64
+
+        init(_ request: SessionRequest) {
+            client = request.client
+            opened = request.opened
+            number = request.number
+        }
+    }
+
+    func session(of client: UInt64) -> Session? { sessions[client] }
+
+    /// The proposal for the same request of a client with requests under way.
+    func pending(_ request: SessionRequest, in session: Session) -> Pending? {
+        // Clients count upwards, so a new request nearly always has the highest number.
+        request.number > session.highestNumber ? nil : numbered[Numbered(request)]
+    }
+
+    func pending(_ key: KeyTable.Key) -> Pending? { keys[key] }
+    var keyCount: Int { keys.count }
+
+    mutating func append(_ logged: Logged, entity: [UInt8]) {
+        let pending = Pending(index: logged.index, fingerprint: logged.record.proposal.fingerprint)
+        switch logged.record.proposal.request {
+        case nil: break
+        case .session(let request):
+            sessions[request.client, default: Session(opened: request.opened)].note(request)
+            numbered[Numbered(request)] = pending
+        case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = pending
+        }
+        queue.append(logged)
+    }
+
+    /// Removes the oldest one, which is committed and belongs to this entity.
+    mutating func removeFirst(of entity: [UInt8]) -> Logged {
+        let logged = queue.removeFirst()
+        switch logged.record.proposal.request {
+        case nil: break
+        case .session(let request):
+            numbered[Numbered(request)] = nil
+            sessions[request.client]?.count -= 1
+            if sessions[request.client]?.count == 0 { sessions[request.client] = nil }
+        case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = nil
+        }
+        return logged
+    }
+
+    mutating func removeAll() {
+        queue.removeAll()
+        sessions.removeAll()
+        numbered.removeAll()
+        keys.removeAll()
+    }
+}
+
+extension Proposals.Session {
+    fileprivate mutating func note(_ request: SessionRequest) {
+        // Requests of an older session are not proposed after those of a newer one.
+        if request.opened > opened {
+            opened = request.opened
+            acknowledgedBelow = 0
+        }
+        acknowledgedBelow = max(acknowledgedBelow, request.acknowledgedBelow)
+        highestNumber = max(highestNumber, request.number)
+        count += 1
+    }
+}

@@ -1,0 +1,292 @@
+package import HoldfastEntities
+import HoldfastJSON
+public import HoldfastPrimitives
+
+/// Erases entities: their content is removed, and what is left leads every replica to the same state.
+extension ShardMachine {
+    /// The entries that concern an entity, from its owner's journal.
+    public struct Traces: Codable, Hashable, Sendable {
+        /// The journal was searched up to this entry.
+        public var through: UInt64
+        public var entries: [UInt64]
+        /// Their idempotency keys, each as the bytes of its text.
+        public var keys: [[UInt8]]
+        /// The oldest entry that was searched; nil for the log's first.
+        public var first: UInt64?
+
+        public init(through: UInt64, entries: [UInt64], keys: [[UInt8]], first: LogIndex) {
+            self.first = first.rawValue > 1 ? first.rawValue : nil
+            self.through = through
+            self.entries = entries
+            self.keys = keys
+        }
+    }
+
+    /// The revision at which an entity begins: above 0 if it was erased before.
+    public func origin(of entity: [UInt8]) -> UInt64 { graveyard.origin(of: entity) }
+
+    /// Includes proposals; 0 if the entity is not in memory.
+    public func newestRevision(of entity: [UInt8]) -> UInt64 {
+        entities.position(of: entity).map {
+            entities.slots[$0].proposals > 0 ? entities.slots[$0].newestRevision : entities.slots[$0].revision
+        } ?? 0
+    }
+
+    /// Proposes the erasure of an entity. Call it only where `submit` may be called.
+    ///
+    /// - Parameters:
+    ///   - traces: the entity's entries in the journal.
+    ///   - later: the entries of the log after `traces.through`.
+    public mutating func submitErasure(
+        of entity: [UInt8], _ traces: Traces, later: [Entry], wall: WallTime, at instant: Instant, salt: UniqueID
+    ) -> Submission {
+        do throws(Failure) {
+            try EntityID.validate(entity)
+            try checkRemake(of: entity)
+            guard let position = entities.position(of: entity) ?? newSlot(of: entity) else {
+                return .needs(load(of: entity))
+            }
+            let slot = entities.slots[position]
+            if case .notLoaded = slot.standing(on: .newest) { return .needs(load(of: entity)) }
+            var revision = slot.proposals > 0 ? max(slot.newestRevision, slot.revision) : slot.revision
+            var (entries, keys) = (traces.entries.map { LogIndex($0) }, traces.keys)
+            for entry in later where entry.type == .record {
+                guard let record = try? EntryRecord(encoded: entry.payload), record.entity == entity else { continue }
+                entries.append(entry.index)
+                if case .key(let key)? = record.request { keys.append(key) }
+            }
+            // If the entity's entries are trimmed, its state still exists.
+            guard !entries.isEmpty || revision > graveyard.origin(of: entity) else {
+                entities.settle(position)
+                if let grave = graveyard.grave(of: entity) {
+                    // A repeated erasure without new events in between.
+                    let outcome = Outcome(json: Array("null".utf8))
+                    return .done(
+                        StoredReply(
+                            index: LogIndex(grave.index), term: appliedTerm, revision: grave.revision, fingerprint: 0,
+                            outcome: outcome))
+                }
+                throw Failure(
+                    .notFound,
+                    "nothing is known of “\(String(decoding: entity, as: UTF8.self))”: there is nothing to erase")
+            }
+            try checkUnderWay(entity)
+            // The erasure has a revision of its own: a reader who knows the last state must not take the blank one for it.
+            if revision > graveyard.origin(of: entity) { revision += 1 }
+            let pepper = graveyard.pepper ?? self.pepper ?? salt
+            self.pepper = pepper
+            let erasure = Erasure(
+                entity: Erasure.hash(entity, pepper), pepper: pepper, revision: revision,
+                entries: Erasure.differences(entries),
+                keys: Set(keys).map { Erasure.hash(entity, key: $0, pepper) }.sorted(), first: traces.first)
+            let json = try write([.erase(erasure)], as: "the erasure of an entity with \(entries.count) entries")
+            let payload = record(wall: wall, at: instant, salt: salt, actions: json)
+            let proposal = Proposal(
+                position: position, value: runtime.initial, revision: revision, request: nil, fingerprint: 0,
+                outcome: Outcome(json: Array("null".utf8)),
+                recordedAt: clock.time, age: clock.reading, actions: [.erase(erasure)])
+            return .propose(StagedRecord(payload, proposal))
+        } catch {
+            return .reject(error)
+        }
+    }
+
+    /// Refuses while the entity's messages are on their way: their receivers would wait forever, and money could be
+    /// lost.
+    private func checkUnderWay(_ entity: [UInt8]) throws(Failure) {
+        let name = String(decoding: entity, as: UTF8.self)
+        let count = work.items.values.count { $0.entity == name && $0.due == nil && $0.parked == nil }
+        guard count == 0 else {
+            throw Failure(
+                .overloaded,
+                "\(count) messages or effects of “\(name)” are on their way; nothing was erased. Try again when they have arrived; `outbox list` shows them",
+                retryAfterMilliseconds: 200)
+        }
+    }
+
+    /// The erasure is committed.
+    mutating func bury(_ erasure: Erasure, at index: LogIndex) {
+        graveyard.bury(erasure, at: index)
+        let indexes = erasure.indexes
+        func isErased(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, erasure.pepper) == erasure.entity }
+        var scrub = Scrub(
+            entity: nil, hash: erasure.entity, pepper: erasure.pepper, revision: erasure.revision, index: index,
+            entries: indexes,
+            first: LogIndex(erasure.first ?? 0))
+        for position in entities.slots.indices
+        where !entities.slots[position].id.isEmpty && isErased(entities.slots[position].id) {
+            scrub.entity = entities.slots[position].id
+            fillErased(position)
+            entities.slots[position].base = blank(at: erasure.revision)
+            entities.slots[position].revision = erasure.revision
+            entities.slots[position].erasedAt = erasure.revision
+            entities.slots[position].unapplied = []
+            entities.slots[position].unappliedReason = nil
+            // Lists prefer what is in memory over the journal.
+            entities.markChanged(position)
+        }
+        quarantines = quarantines.filter { !isErased(Array($0.utf8)) }
+        remaking = remaking.filter { !isErased($0) }
+        remade = remade.filter { !isErased($0.key) }
+        remakesWanted = remakesWanted.filter { !isErased($0) }
+        keys.erase(where: isErased)
+        sessions.erase(Set(indexes))
+        lanes.erase(Set(indexes))
+        var ended: [WorkItem] = []
+        work.removeAll(where: { isErased(Array($0.utf8)) }, ended: { ended.append($0) })
+        for item in ended {
+            schedule?.end(item)
+            completing.remove(item.id)
+        }
+        scrubs.append(scrub)
+    }
+
+    /// A checkpoint from before the erasure may still wait for the state. It gets none, at the entity's old revision.
+    private mutating func fillErased(_ position: Int) {
+        let (slot, place) = (entities.slots[position], entities.slots[position].checkpointPosition)
+        guard place >= 0, let captured = checkpoint?.entities[place], captured.content == nil else { return }
+        let events = slot.unapplied.prefix(captured.unapplied).reduce(0) { $0 + (EventArray.count($1.events) ?? 0) }
+        let lost = StoredState(
+            revision: slot.base.revision + UInt64(events), state: StoredState.lost, version: runtime.version,
+            unapplied: RecordedOutcome.noEvents)
+        checkpoint!.entities[place].content = .stored(lost)
+        checkpoint!.missing -= 1
+    }
+}
+
+/// What a shard keeps about erased entities. It depends on the log alone.
+struct Graveyard: Codable, Hashable, Sendable {
+    struct Grave: Codable, Hashable, Sendable {
+        /// The erasure's revision. A new entity with that id continues from it.
+        var revision: UInt64
+        /// Hashes of its idempotency keys, kept as long as the keys would have been.
+        var keys: [UInt64]
+        /// The entry that erased it.
+        var index: UInt64
+    }
+
+    private(set) var pepper: UniqueID?
+    /// By the hash of the entity's id, as text because JSON's keys are.
+    private var graves: [String: Grave] = [:]
+    /// Whether this replica has received entries that were erased before. Until it reaches their erasures, its entities
+    /// may have gaps.
+    var hasBlanks = false
+
+    var isEmpty: Bool { graves.isEmpty }
+
+    private enum CodingKeys: CodingKey { case pepper, graves }
+
+    func grave(of entity: [UInt8]) -> Grave? {
+        guard let pepper, !graves.isEmpty else { return nil }
+        return graves[Self.name(Erasure.hash(entity, pepper))]
+    }
+
+    /// The revision at which an entity begins.
+    func origin(of entity: [UInt8]) -> UInt64 { grave(of: entity)?.revision ?? 0 }
+
+    /// Whether a command used this key before its entity was erased.
+    func hasKey(_ key: [UInt8], of entity: [UInt8]) -> Bool {
+        guard let pepper, let grave = grave(of: entity), !grave.keys.isEmpty else { return false }
+        return grave.keys.contains(Erasure.hash(entity, key: key, pepper))
+    }
+
+    mutating func bury(_ erasure: Erasure, at index: LogIndex) {
+        pepper = erasure.pepper
+        var keys = erasure.keys
+        // The id has been erased before, and was used again.
+        if let earlier = graves[Self.name(erasure.entity)] { keys += earlier.keys.filter { !keys.contains($0) } }
+        graves[Self.name(erasure.entity)] = Grave(revision: erasure.revision, keys: keys, index: index.rawValue)
+    }
+
+    func page(from first: UInt64, count: Int) -> ErasurePage {
+        // Hashes are evenly distributed, so a part of their range has a predictable size.
+        let (end, isLast) = first.addingReportingOverflow(UInt64.max / UInt64(graves.count / count + 1))
+        let found = graves.compactMap { name, grave in UInt64(name, radix: 16).map { (hash: $0, grave: grave) } }
+            .filter { $0.hash >= first && (isLast || $0.hash < end) }.sorted { $0.hash < $1.hash }
+        return ErasurePage(
+            pepper: pepper,
+            erased: found.map { ErasedEntity(entity: $0.hash, revision: $0.grave.revision, keys: $0.grave.keys) },
+            next: isLast ? nil : end)
+    }
+
+    /// The shard has forgotten the idempotency keys up to an entry.
+    mutating func forgetKeys(through index: LogIndex) {
+        for (name, grave) in graves where !grave.keys.isEmpty && grave.index <= index.rawValue {
+            graves[name]!.keys = []
+        }
+    }
+
+    private static func name(_ hash: UInt64) -> String { String(hash, radix: 16) }
+}
+
+extension Erasure {
+    /// The indexes of `entries`.
+    package var indexes: [LogIndex] {
+        var last: UInt64 = 0
+        return entries.map { difference in
+            last &+= difference
+            return LogIndex(last)
+        }
+    }
+
+    /// Converts indexes to the differences in `entries`.
+    static func differences(_ indexes: [LogIndex]) -> [UInt64] {
+        var last: UInt64 = 0
+        return indexes.map { index in
+            defer { last = index.rawValue }
+            return index.rawValue - last
+        }
+    }
+}
+
+/// What to erase from a replica's journal once it has a checkpoint behind the erasure.
+public struct Scrub: Hashable, Sendable {
+    /// The entity's id, if this replica has it in memory; otherwise its rows are found by the hash.
+    public var entity: [UInt8]?
+    public var hash: UInt64
+    public var pepper: UniqueID
+    /// The last revision to erase.
+    public var revision: UInt64
+    public var index: LogIndex
+    public var entries: [LogIndex]
+    /// Entries before this one may belong to the entity without being listed.
+    public var first: LogIndex
+
+    public init(
+        entity: [UInt8]?, hash: UInt64, pepper: UniqueID, revision: UInt64, index: LogIndex, entries: [LogIndex],
+        first: LogIndex = .zero
+    ) {
+        self.first = first
+        self.entity = entity
+        self.hash = hash
+        self.pepper = pepper
+        self.revision = revision
+        self.index = index
+        self.entries = entries
+    }
+
+    /// Whether rows of `entity` are concerned.
+    public func isOf(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, pepper) == hash }
+}
+
+extension BlankRecord {
+    /// What is left of a record's payload; nil if it is erased already, or not a record.
+    public static func payload(erasing payload: [UInt8]) -> [UInt8]? {
+        guard let record = try? EntryRecord(encoded: payload) else { return nil }
+        let outcome = record.entity.isEmpty ? nil : try? RecordedOutcome.decoded(from: record)
+        let actions = record.details.flatMap { $0.actions.isEmpty ? nil : try? Action.list(from: $0.actions) } ?? []
+        return BlankRecord.payload(
+            erasing: payload, answerBytes: (outcome?.json.count ?? 0) + (outcome?.refusalMessage?.utf8.count ?? 0),
+            isRefusal: outcome?.isRefusal ?? false, works: actions.count(where: \.isNewWork))
+    }
+}
+
+extension Action {
+    /// Whether it uses a number of the shard's work items.
+    fileprivate var isNewWork: Bool {
+        switch self {
+        case .tell, .perform, .timer: true
+        default: false
+        }
+    }
+}

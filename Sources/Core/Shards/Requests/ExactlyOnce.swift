@@ -1,0 +1,186 @@
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastPrimitives
+
+/// Exactly once: looks for earlier attempts under the same request id.
+extension ShardMachine {
+    enum Earlier {
+        /// There was none: decide.
+        case none
+        case answered(Submission)
+        /// Only the journal can tell whether the key was used.
+        case keyUnknown([UInt8])
+    }
+
+    mutating func earlierAttempt(
+        of command: CommandRequest, _ fingerprint: CommandFingerprint
+    ) throws(Failure) -> Earlier {
+        switch command.request {
+        case nil: .none
+        case .session(let request):
+            try earlierAttempt(of: request, fingerprint, mayBegin: mayBegin(request.opened))
+        case .key(let key): try earlierAttempt(of: KeyTable.Key(entity: command.entity, key: key), fingerprint)
+        }
+    }
+
+    /// Where a client continues after `.sessionExpired`.
+    public var nextSessionPlace: Int64 { sessions.nextPlace }
+
+    /// Whether an unknown session may begin at this place: only at one that this shard has assigned and not forgotten.
+    ///
+    /// Otherwise a session at an arbitrary high place would, once forgotten, make all clients below it look forgotten.
+    @inline(__always)
+    private func mayBegin(_ place: Int64) -> Bool {
+        guard place > sessions.forgottenOpened || settings.broken.contains(.executeExpiredSession) else { return false }
+        return place <= sessions.nextPlace || settings.broken.contains(.takeAnyPlace)
+    }
+
+    private mutating func earlierAttempt(
+        of request: SessionRequest, _ fingerprint: CommandFingerprint, mayBegin: Bool
+    ) throws(Failure) -> Earlier {
+        guard request.number >= 1, request.acknowledgedBelow <= request.number else {
+            throw Failure(
+                .malformed,
+                "request number \(request.number) with everything below \(request.acknowledgedBelow) acknowledged")
+        }
+        var replies = 0
+        let known = request.isLane ? lanes.session(of: request.client) : sessions.session(of: request.client)
+        if let session = known {
+            guard request.opened == session.opened || (request.opened > session.opened && mayBegin) else {
+                throw Self.expired
+            }
+            if request.opened == session.opened {
+                if let reply = session.reply(to: request.number), reply.outcome.isBlank {
+                    guard request.isLane else { throw Self.erased }
+                    return .answered(.done(reply.ofErased))
+                }
+                if let reply = session.reply(to: request.number) {
+                    return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
+                }
+                guard request.number >= session.acknowledgedBelow else { throw Self.acknowledged }
+                replies = session.replies.count
+                guard session.bytes <= settings.sessionReplyBytesMax else { throw Self.tooManyReplies }
+            }
+        } else {
+            guard request.isLane || mayBegin else { throw Self.expired }
+        }
+        if let session = proposals.session(of: request.client) {
+            if !settings.broken.contains(.decideRetryAgain), let pending = proposals.pending(request, in: session) {
+                return .answered(.attach(try matching(pending.fingerprint, fingerprint, pending.index)))
+            }
+            guard request.opened >= session.opened else { throw Self.expired }
+            if request.opened == session.opened {
+                guard request.number >= session.acknowledgedBelow else { throw Self.acknowledged }
+                replies += session.count
+            }
+        }
+        guard replies < settings.sessionRepliesMax else { throw Self.tooManyReplies }
+        return .none
+    }
+
+    private mutating func earlierAttempt(of key: KeyTable.Key, _ fingerprint: CommandFingerprint) throws(Failure)
+        -> Earlier
+    {
+        guard Limits.requestKeyBytes.contains(key.key.count), isUTF8(key.key) else {
+            throw Failure(
+                .malformed, "a request id is 1 to \(Limits.requestKeyBytes.upperBound) bytes of UTF-8")
+        }
+        if !settings.broken.contains(.decideRetryAgain), let pending = proposals.pending(key) {
+            return .answered(.attach(try matching(pending.fingerprint, fingerprint, pending.index)))
+        }
+        guard !graveyard.hasKey(key.key, of: key.entity) else { throw Self.erased }
+        switch keys.lookup(key) {
+        case .recorded(let reply):
+            return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
+        case .absent, .unknown:
+            guard keys.count + proposals.keyCount < settings.keysMax else {
+                throw tooManyKeys()
+            }
+            if case .unknown = keys.lookup(key) { return .keyUnknown(key.key) }
+            return .none
+        }
+    }
+
+    /// Callers with idempotency keys cannot wait until there is room.
+    private func tooManyKeys() -> Failure {
+        let wait = keys.timeUntilRoom(at: clock.reading)
+        return Failure(
+            .overloaded,
+            "the shard remembers \(keys.count) request ids, each for \(settings.memory.keysFor.milliseconds / 1_000) s at least, and has no room for more; "
+                + "nothing was done. Commands without a request id of their own are taken",
+            retryAfterMilliseconds: max(50, wait.milliseconds))
+    }
+
+    private func matching<Found>(
+        _ recorded: UInt64, _ fingerprint: CommandFingerprint, _ found: Found
+    ) throws(Failure) -> Found {
+        guard fingerprint.isSame(as: recorded) || settings.broken.contains(.acceptOtherPayload) else {
+            throw Failure(
+                .conflict,
+                "this request id was used for another command or payload; nothing was done: use a new id for a new command"
+            )
+        }
+        return found
+    }
+
+    static let erased = Failure(
+        .erased, "the entity was erased after this; nothing happened now. What was there is gone, on purpose.")
+    private static let expired = Failure(
+        .sessionExpired,
+        "the shard has forgotten this session and does not know whether the request took effect before; "
+            + "it was not executed now: go on in a new session")
+    private static let acknowledged = Failure(
+        .alreadyAcknowledged, "the client has said that it had the answer to this request; it was not executed again")
+    private static let tooManyReplies = Failure(
+        .overloaded, "the client has too many unacknowledged requests; it must acknowledge some first",
+        retryAfterMilliseconds: 100)
+}
+
+extension StoredReply {
+    /// The answer about an erased receiver says only whether it had accepted the message.
+    fileprivate var ofErased: StoredReply {
+        var reply = self
+        reply.outcome = Outcome(
+            json: Array("null".utf8),
+            refusalMessage: outcome.isRefusal ? "the receiver had refused it, and is erased" : nil)
+        return reply
+    }
+}
+
+/// Detects a request id that is reused for another command or entity.
+///
+/// Different spellings of one JSON value are the same command, as a person, a script and a library may each write it
+/// differently. Requests of sessions are repeated byte by byte, so their payloads are hashed as they are.
+struct CommandFingerprint {
+    /// The hash for the entry.
+    let recorded: UInt64
+    /// The hash of the payload's bytes, which is what release 0.1 recorded.
+    private let literal: UInt64
+
+    init(_ command: CommandRequest) {
+        guard let request = command.request else {
+            (recorded, literal) = (0, 0)
+            return
+        }
+        literal = Self.hash(command, command.payload)
+        guard case .key = request, let canonical = Self.canonical(command.payload) else {
+            recorded = literal
+            return
+        }
+        recorded = canonical == command.payload ? literal : Self.hash(command, canonical)
+    }
+
+    /// Whether a record has the same command, whichever program wrote it.
+    func isSame(as other: UInt64) -> Bool { other == recorded || other == literal }
+
+    /// Nil for malformed JSON, which no entity accepts. An empty payload stands for `{}`.
+    private static func canonical(_ payload: [UInt8]) -> [UInt8]? {
+        try? JSON.canonical(payload.isEmpty ? Array("{}".utf8) : payload)
+    }
+
+    private static func hash(_ command: CommandRequest, _ payload: [UInt8]) -> UInt64 {
+        var name = command.name
+        let seed = name.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0) }
+        return Checksum.xxh64(payload, seed: Checksum.xxh64(command.entity, seed: seed))
+    }
+}

@@ -1,0 +1,264 @@
+import DequeModule
+import HoldfastEntities
+public import HoldfastPrimitives
+
+/// The state machine of a shard, which every replica runs.
+///
+/// Its replicated state (entities, sessions, keys) depends on the log alone: machines that have applied the same
+/// entries are equal, whether they applied all of them, decided them as leader, or started from a checkpoint. A leader
+/// also has the newest state, with what is proposed and not yet committed. It decides commands on that state, and shows
+/// nothing of it before it commits.
+///
+/// In memory are the entities that changed since the last checkpoint, and a limited number of others; `needs` requests
+/// the rest.
+///
+/// Calling a non-mutating method may copy all fields, more than a kilobyte. So short methods on a command's path are
+/// always inlined, and long ones are `mutating`.
+public struct ShardMachine: Sendable {
+    public private(set) var runtime: KindRuntime
+    public let settings: ShardSettings
+    /// The newest entry applied.
+    public internal(set) var applied: LogIndex
+    /// Records applied since the last checkpoint began.
+    public internal(set) var dirtyEntries = 0
+    /// Encoded bytes of these records.
+    public internal(set) var dirtyBytes = 0
+    /// The newest checkpoint that is in the journal.
+    public internal(set) var writtenCheckpoint: LogIndex
+
+    /// Its term.
+    public internal(set) var appliedTerm: Term
+    var appliedChecksum: UInt64
+    var entities: EntityTable
+    var sessions: SessionTable
+    /// Answers to other shards' messages: sessions that are never forgotten.
+    var lanes: SessionTable
+    var keys: KeyTable
+    var work: WorkTable
+    /// While this node owns the shard.
+    var schedule: WorkSchedule?
+    /// From `beginWork` until the leadership is lost. Stored, as a computed property would copy the machine.
+    package internal(set) var isWorking = false
+    /// Work items that uncommitted proposals complete.
+    var completing: Set<UInt64> = []
+    /// Timers that uncommitted proposals set or cancel, and how often: their current versions must not fire.
+    var renewing: [TimerKey: Int] = [:]
+    /// Actions to record that concern no entity.
+    var notes: [Action] = []
+    var clock: ShardClock
+    /// The newest code version that has decided here; older code must not decide after it.
+    public internal(set) var version: UInt32
+    /// Entities whose replicas have different states after the same events and the same code version.
+    public internal(set) var quarantines: Set<String>
+    /// The newest empty entry: every replica takes a checkpoint there, so that their states can be compared.
+    public internal(set) var mark = LogIndex.zero
+    /// What is kept about erased entities.
+    var graveyard: Graveyard
+    /// For the shard's first erasures, until one of them is committed.
+    var pepper: UniqueID?
+    /// What the next checkpoint must erase from the journal.
+    var scrubs: [Scrub] = []
+    public var hasScrubs: Bool { !scrubs.isEmpty }
+    var proposals = Proposals()
+    /// The value of `keys.forgottenThrough` when this owner last proposed an entry to make room.
+    var agedFor: LogIndex?
+    /// Entities whose stored state this program cannot read, and that are being rebuilt from their events.
+    var remaking: Set<[UInt8]> = []
+    /// Partly rebuilt entities: long histories are read in parts, so that other requests are not delayed.
+    var remade: [[UInt8]: EntitySlot] = [:]
+    /// Entities whose readable state will be rebuilt once the journal has all their events.
+    var remakesWanted: Set<[UInt8]> = []
+    /// Whether states of other code were rebuilt since the last checkpoint began.
+    var hasRenewals = false
+    var checkpoint: CheckpointUnderWay?
+    /// Entities whose events are applied only when needed, as they may have crashed a process.
+    public var deferred: Set<[UInt8]> = []
+
+    /// - Throws: if `restored.meta` is malformed.
+    public init(runtime: KindRuntime, settings: ShardSettings, restored: RestoredShard) throws(MalformedBytes) {
+        self.runtime = runtime
+        self.settings = settings
+        applied = restored.index
+        appliedTerm = restored.term
+        appliedChecksum = restored.checksum
+        writtenCheckpoint = restored.index
+        entities = EntityTable(settings: settings)
+        sessions = SessionTable(
+            settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.laneOpened },
+            forgottenOpened: restored.forgottenOpened)
+        var unbounded = settings
+        (unbounded.memory.sessionsMax, unbounded.memory.sessionBytesMax) = (.max, .max)
+        lanes = SessionTable(
+            settings: unbounded, restored: restored.sessions.filter { $0.opened == SessionRequest.laneOpened },
+            forgottenOpened: .min)
+        let meta = try ShardMeta(json: restored.meta)
+        keys = KeyTable(
+            settings: settings, forgottenThrough: restored.keysForgottenThrough, buckets: meta.buckets,
+            newest: meta.newestKey, hasAge: meta.age != nil)
+        work = meta.work
+        version = meta.version
+        quarantines = meta.quarantines
+        graveyard = meta.graveyard
+        clock = ShardClock(age: meta.age, now: meta.now)
+    }
+
+    /// The program now runs a kind that it lacked before. Entities are read when they are needed.
+    public mutating func begin(_ runtime: KindRuntime) {
+        if self.runtime.isAbsent { self.runtime = runtime }
+    }
+
+    /// The number of proposed records that are not committed.
+    public var proposed: Int { proposals.queue.count }
+    /// Entities that the next checkpoint will write.
+    public var dirtyEntities: Int { entities.changed.count }
+
+    /// Drops everything proposed and not committed. Its callers get *outcome unknown*, as it may commit under another
+    /// leader.
+    public mutating func lostLeadership() {
+        clock.lostLeadership()
+        agedFor = nil
+        (schedule, isWorking) = (nil, false)
+        pepper = nil
+        notes = []
+        completing = []
+        renewing = [:]
+        if settings.broken.contains(.keepLostProposals) { return }
+        // Each slot once: settling one may evict another that was settled before it.
+        var positions: [Int] = []
+        for position in proposals.queue.map(\.record.proposal.position) where entities.slots[position].proposals > 0 {
+            entities.slots[position].proposals = 0
+            entities.slots[position].newest = nil
+            positions.append(position)
+        }
+        proposals.removeAll()
+        for position in positions { entities.settle(position) }
+    }
+
+    /// An entity that has had no events since this revision, at which it began.
+    func blank(at revision: UInt64) -> EntitySlot.Base {
+        runtime.isAbsent ? .notLoaded(revision: revision) : .value(runtime.initial, revision: revision)
+    }
+
+    /// An entity's content for a checkpoint or list; nil if its state must be loaded first.
+    func content(of position: Int) -> EntityRow.Content? {
+        let slot = entities.slots[position]
+        if slot.isErased { return .nothing }
+        // This program cannot build the state. Another one will rebuild it from events.
+        if runtime.isAbsent {
+            return .stored(
+                StoredState(
+                    revision: slot.revision, state: StoredState.lost, version: clock.age == nil ? nil : runtime.version)
+            )
+        }
+        return slot.checkpointContent
+    }
+
+    /// A slot for an entity that is not in memory, if it cannot exist anywhere; nil if the journal must be asked.
+    mutating func newSlot(of entity: [UInt8]) -> Int? {
+        // Without a written checkpoint, everything is in memory.
+        guard writtenCheckpoint == .zero else { return nil }
+        return entities.add(firstSlot(of: entity, .value(runtime.initial, revision: graveyard.origin(of: entity))))
+    }
+
+    /// A slot that knows whether the entity was erased; without new events, no checkpoint includes it.
+    func firstSlot(of entity: [UInt8], _ base: EntitySlot.Base) -> EntitySlot {
+        var slot = EntitySlot(id: entity, base: base, bytes: entity.count)
+        let origin = graveyard.origin(of: entity)
+        if origin > 0 { slot.erasedAt = origin }
+        return slot
+    }
+
+    /// The load to request from the journal.
+    @inline(__always)
+    func load(of entity: [UInt8], wantsState: Bool = true, isRemake: Bool? = nil) -> LoadRequest {
+        let isRemake = isRemake ?? remaking.contains(entity)
+        return LoadRequest(
+            entity: entity, wantsState: wantsState, key: nil, checkpoint: writtenCheckpoint, isRemake: isRemake,
+            origin: (isRemake ? remade[entity]?.revision : nil) ?? graveyard.origin(of: entity))
+    }
+}
+
+/// Records that concern the shard and no entity.
+extension ShardMachine {
+    /// A record that only advances the shard's age, if that makes room for request ids and none was requested since;
+    /// nil otherwise.
+    ///
+    /// Without it, a shard that refuses all commands for lack of room would never append the entry that makes room.
+    /// - Returns: the payload of an entry of type `.record`, to be appended unchanged.
+    public mutating func agingRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8]? {
+        guard keys.count >= settings.keysMax,
+            keys.timeUntilRoom(at: clock.reading) == .zero,
+            agedFor != keys.forgottenThrough
+        else { return nil }
+        agedFor = keys.forgottenThrough
+        return record(wall: wall, at: instant, salt: salt)
+    }
+
+    /// A record that only activates a version of the kind's code.
+    /// - Returns: the payload of an entry of type `.record`, to be appended unchanged.
+    public mutating func versionRecord(_ version: UInt32, wall: WallTime, at instant: Instant, salt: UniqueID)
+        -> [UInt8]
+    {
+        record(wall: wall, at: instant, salt: salt, version: version)
+    }
+
+    mutating func record(
+        wall: WallTime, at instant: Instant, salt: UniqueID, actions: [UInt8] = [], version: UInt32? = nil
+    ) -> [UInt8] {
+        clock.read(at: instant, wall: wall)
+        return EntryRecord(
+            entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: nil, fingerprint: 0, reply: [],
+            recordedAt: clock.time,
+            details: EntryRecord.Details(
+                age: clock.reading, version: version ?? runtime.version, salt: salt, actions: actions)
+        ).encoded()
+    }
+}
+
+/// A shard's two replicated clocks: its age, by which it forgets request ids, and the time that its decisions see.
+///
+/// Both follow the log and never go back. The owner advances them from the newest entry on.
+struct ShardClock: Sendable {
+    /// As of the newest entry applied or proposed; nil until the shard has an entry of format 2.
+    private(set) var age: ShardAge?
+    /// The time of the newest entry applied or proposed.
+    private(set) var now: WallTime
+    /// What the owner last read.
+    private(set) var reading = ShardAge.zero
+    private(set) var time = WallTime.zero
+    /// While this node owns the shard: an instant of its monotonic clock, and the age at that instant.
+    private var anchor: (instant: Instant, age: ShardAge)?
+    /// The same for the time, while it is ahead of the members' clocks.
+    private var timeAnchor: (instant: Instant, time: WallTime)?
+
+    init(age: ShardAge?, now: WallTime) {
+        self.age = age
+        self.now = now
+    }
+
+    /// Advances both on the shard's owner.
+    ///
+    /// The time follows the members' clocks. If it is ahead of them, because an earlier owner's clock was, it advances
+    /// at half speed until they catch up: so it neither goes back nor stops, and a timer is never early or stuck.
+    /// - Parameters:
+    ///   - instant: on this node's monotonic clock.
+    ///   - wall: the time of the members' clocks.
+    mutating func read(at instant: Instant, wall: WallTime) {
+        let anchor = anchor ?? (instant, age ?? .zero)
+        self.anchor = anchor
+        reading = max(age ?? .zero, anchor.age + max(instant - anchor.instant, .zero))
+        let timeAnchor = timeAnchor ?? (instant, now)
+        let slow = timeAnchor.time + max(instant - timeAnchor.instant, .zero) / 2
+        time = max(now, wall, slow)
+        self.timeAnchor = wall >= slow ? (instant, time) : timeAnchor
+    }
+
+    /// Takes over the clocks of an entry.
+    mutating func follow(age: ShardAge?, now: WallTime) {
+        if let age { self.age = max(self.age ?? .zero, age) }
+        self.now = max(self.now, now)
+    }
+
+    /// This node no longer owns the shard: the next owner's entries advance the clocks.
+    mutating func lostLeadership() { (anchor, timeAnchor) = (nil, nil) }
+}

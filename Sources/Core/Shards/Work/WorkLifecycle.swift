@@ -1,0 +1,233 @@
+package import HoldfastEntities
+import HoldfastJSON
+package import HoldfastPrimitives
+
+/// The shard's own work: messages, timers and effects, from the entry that creates them to the one that completes them.
+///
+/// The owner takes due items with `takeWork`, performs them, and records the result. An item whose result is lost is
+/// repeated by the same owner or the next. A repeated message has the same number, which its receiver recognizes.
+extension ShardMachine {
+    /// This node owns the shard from now on.
+    /// - Parameters:
+    ///   - lineage: a hash of the cluster's id. After a restore into another cluster, the shard skips numbers that it
+    ///     may have used after the backup, as receivers may remember them.
+    ///   - start: the first attempt of effects that are already there.
+    package mutating func beginWork(lineage: UInt64, effectsFrom start: Instant = .zero) {
+        isWorking = true
+        schedule = WorkSchedule(work, effectsFrom: start, isOrdered: !settings.broken.contains(.sendAllAtOnce))
+        if work.next > 1, work.lineage != lineage { notes.append(.lineage(lineage)) }
+    }
+
+    /// Due items, each once until it is completed or given back.
+    package mutating func takeWork(
+        at now: Instant, wall: WallTime, except holds: @autoclosure () -> WorkHolds = WorkHolds()
+    ) -> [WorkItem] {
+        guard schedule != nil, !work.items.isEmpty else { return [] }
+        let holds = holds()
+        clock.read(at: now, wall: wall)
+        schedule!.release(from: work, except: holds)
+        guard schedule!.isDue(at: now, clock.time) else { return [] }
+        return schedule!.take(from: work, at: now, clock.time, except: holds)
+    }
+
+    /// The number of items of each type that ever existed.
+    package mutating func workStandings() -> [(type: WorkType, standing: WorkStanding)] {
+        WorkType.allCases.compactMap { type in work.standing(of: type).map { (type, $0) } }
+    }
+
+    /// Timers that the owner has not fired because they are held.
+    package var heldTimers: [WorkItem] { schedule?.heldTimers(of: work) ?? [] }
+
+    // Mutating, as the compiler would otherwise copy the whole shard for each call.
+
+    package mutating func workItem(_ id: UInt64) -> WorkItem? { work.items[id] }
+
+    /// The request id of a message at its receiver.
+    package mutating func request(for item: WorkItem, _ message: EntityMessage, from shard: ShardID) -> SessionRequest {
+        let lane = Lane(of: message)
+        return SessionRequest(
+            client: lane.client(of: shard), opened: SessionRequest.laneOpened, number: item.id,
+            acknowledgedBelow: settings.broken.contains(.acknowledgeEarly)
+                ? item.id : work.acknowledgedBelow(lane, for: item.id))
+    }
+
+    /// Every item, by number, for operators.
+    package var allWork: [WorkItem] { work.items.values.sorted { $0.id < $1.id } }
+
+    /// Failed attempts of this owner.
+    package func attempts(of id: UInt64) -> FailedAttempts { schedule?.attempts(of: id) ?? FailedAttempts() }
+
+    /// The attempt failed: it is repeated after a pause that doubles from `first` to `longest`.
+    package mutating func giveBack(_ id: UInt64, because reason: String, at now: Instant, first: Span, longest: Span) {
+        guard let item = work.items[id], let attempts = schedule?.attempts(of: id) else { return }
+        schedule!.giveBack(
+            item, because: reason, at: now, pause: min(longest, first * (1 << Int64(min(attempts.count, 20)))))
+    }
+
+    /// Notes the result of an item without a follow-up, or that it waits for an operator. `noteRecord` records it.
+    package mutating func note(_ action: Action) { notes.append(action) }
+
+    package var hasNotes: Bool { !notes.isEmpty }
+
+    /// One record of all notes; nil if there are none.
+    /// - Returns: the payload of an entry of type `.record`, to be appended unchanged; then call `notesRecorded`.
+    package mutating func noteRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8]? {
+        guard !notes.isEmpty else { return nil }
+        var done: [UInt64] = []
+        var actions: [Action] = []
+        for action in notes {
+            if case .done(let numbers) = action { done += numbers } else { actions.append(action) }
+        }
+        if !done.isEmpty { actions.append(.done(done)) }
+        guard let json = try? Action.json(of: actions) else { return nil }
+        return record(wall: wall, at: instant, salt: salt, actions: json)
+    }
+
+    package mutating func notesRecorded() { notes = [] }
+
+    // MARK: Deciding
+
+    /// A command that is part of the shard's work is decided only once while its entry is in the log.
+    @inline(__always)
+    func checkWork(of command: CommandRequest) throws(Failure) {
+        guard let id = command.work else { return }
+        guard let item = work.items[id], !completing.contains(id), TimerKey(item).map({ renewing[$0] == nil }) ?? true
+        else {
+            throw Failure(.conflict, "work \(id) of the shard is completed")
+        }
+    }
+
+    /// If a message cannot be decided, its sender still needs an answer; nil if the caller gets the failure itself.
+    @inline(__always)
+    func verdict(on command: CommandRequest, _ failure: Failure) -> Outcome? {
+        guard case .session(let request) = command.request, request.isLane else { return nil }
+        switch failure.code {
+        case .malformed, .unstorable, .tooLarge:
+            return Outcome(json: Array("null".utf8), refusalMessage: failure.message)
+        default: return nil
+        }
+    }
+
+    /// Adds what the record contains beside the events.
+    mutating func complete(
+        _ proposal: inout Proposal, of command: CommandRequest, _ record: inout EntryRecord, floor: UInt32
+    ) throws(Failure) {
+        if let id = command.work {
+            if let message = proposal.outcome.refusalMessage, work.items[id]?.due == nil {
+                proposal.actions.append(.park(Parked(work: id, reason: "\(command.name) was refused: \(message)")))
+            } else if !settings.broken.contains(.followUpApart) {
+                proposal.actions.append(renewal(of: id, besides: proposal.actions) ?? .done([id]))
+            }
+        }
+        if let caller = command.caller {
+            record.details!.metadata = try write(RecordMetadata(caller: caller), JSONCoder(), as: "the caller's name")
+        }
+        guard !proposal.actions.isEmpty else { return }
+        if command.work == nil, work.items.count >= settings.workMax {
+            throw Failure(
+                .overloaded, "the shard has \(work.items.count) messages, timers and effects waiting",
+                retryAfterMilliseconds: 1_000)
+        }
+        let now = Moment(record.recordedAt)
+        for (position, action) in proposal.actions.enumerated() {
+            switch action {
+            case .timer(var order):
+                guard let schedule = order.schedule else { continue }
+                let standing = standingTime(of: order, setBy: command)
+                let due = if let standing { standing } else { try schedule.next(after: now) }
+                order.after = (due - now).wholeMilliseconds
+                proposal.actions[position] = .timer(order)
+            case .perform(var order) where floor >= FormatVersion.third:
+                order.nonce = Self.nonce(record.details!.salt)
+                proposal.actions[position] = .perform(order)
+            default: break
+            }
+        }
+        record.details!.actions = try write(
+            proposal.actions, as: "the list of messages, timers and effects of \(command.name)")
+    }
+
+    /// A hash, as an erasure must be able to remove the salt itself everywhere.
+    private static func nonce(_ salt: UniqueID) -> UInt64 {
+        withUnsafeBytes(of: (salt.high, salt.low)) { Checksum.xxh64($0, seed: 0x6E6F_6E63_65) }
+    }
+
+    /// The time of a timer that is set again with the same schedule, so that an overdue run is not lost. Nil if the
+    /// schedule is another, or if the timer's own command sets it.
+    private func standingTime(of order: TimerOrder, setBy command: CommandRequest) -> Moment? {
+        let key = TimerKey(entity: String(decoding: command.entity, as: UTF8.self), name: order.name)
+        if let id = command.work, let item = work.items[id], TimerKey(item) == key { return nil }
+        guard renewing[key] != nil else {
+            guard let item = work.timer(key), case .timer(let old) = item.order, old.schedule == order.schedule,
+                item.parked == nil
+            else { return nil }
+            return item.due.map { Moment(milliseconds: $0) }
+        }
+        // The log has a newer change that is not yet applied.
+        for proposal in proposals.queue.reversed().lazy.map(\.record.proposal) {
+            let entity = entities.slots[proposal.position].id
+            guard let last = proposal.actions.last(where: { TimerKey($0, of: entity) == key }) else { continue }
+            guard case .timer(let old) = last, old.schedule == order.schedule else { return nil }
+            return Moment(proposal.recordedAt) + .milliseconds(old.after)
+        }
+        return nil
+    }
+
+    /// A timer with a schedule is completed by setting it again, unless its command has set or cancelled it.
+    private func renewal(of id: UInt64, besides actions: [Action]) -> Action? {
+        guard let item = work.items[id], let key = TimerKey(item), case .timer(let order) = item.order,
+            order.schedule != nil
+        else { return nil }
+        return actions.contains { TimerKey($0, of: Array(item.entity.utf8)) == key } ? nil : item.order
+    }
+
+    /// An entry in the log completes or replaces the item, so it is not started again unless that entry is lost.
+    mutating func noteProposed(_ actions: [Action], of entity: [UInt8]) {
+        for action in actions {
+            switch action {
+            case .done(let numbers): completing.formUnion(numbers)
+            case .park(let parked): completing.insert(parked.work)
+            default: if let key = TimerKey(action, of: entity) { renewing[key, default: 0] += 1 }
+            }
+        }
+    }
+
+    /// The proposal is applied, and the work table is up to date.
+    mutating func noteApplied(_ actions: [Action], of entity: [UInt8]) {
+        for action in actions {
+            guard let key = TimerKey(action, of: entity), let count = renewing[key] else { continue }
+            renewing[key] = count > 1 ? count - 1 : nil
+        }
+    }
+
+    // MARK: Following the log
+
+    mutating func perform(_ details: EntryRecord.Details?, of entity: [UInt8], at now: WallTime) throws(MalformedBytes)
+    {
+        guard let json = details?.actions, !json.isEmpty else { return }
+        do throws(JSONError) {
+            perform(try Action.list(from: json), of: entity, at: now)
+        } catch {
+            throw MalformedBytes("an entry's messages, timers and effects cannot be read: \(error)")
+        }
+    }
+
+    mutating func perform(_ actions: [Action], of entity: [UInt8], at now: WallTime) {
+        guard !actions.isEmpty else { return }
+        for action in actions {
+            switch action {
+            case .erase(let erasure): bury(erasure, at: applied.next)
+            case .quarantine(let entity): quarantines.insert(entity)
+            case .release(let entity): quarantines.remove(entity)
+            default: break
+            }
+        }
+        var (added, ended): ([WorkItem], [WorkItem]) = ([], [])
+        work.apply(actions, of: entity, at: now, changed: { added.append($0) }, ended: { ended.append($0) })
+        for item in ended {
+            schedule?.end(item)
+            completing.remove(item.id)
+        }
+        if schedule != nil { for item in added where work.items[item.id] == item { schedule!.add(item) } }
+    }
+}

@@ -1,0 +1,152 @@
+internal import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastJournal
+internal import HoldfastPrimitives
+internal import HoldfastShards
+internal import NIOCore
+internal import Synchronization
+
+/// Runs the engine's `JournalRead`s on the journal's threads, and turns what they find into answers. Confined to the
+/// node's loop.
+final class CallerReads {
+    private let journal: Journal
+    private let loop: any EventLoop
+    private let clock = MonotonicClock()
+    private var tickets: [UInt64: ReadTicket] = [:]
+    /// A checkpoint is read and encoded once, and kept while a tool fetches its pieces.
+    private var kept: (group: GroupID, checkpoint: EncodedCheckpoint, until: Instant)?
+    private static let keepingTime = Span.seconds(10)
+
+    typealias Completion = @Sendable (Result<Response, JournalError>) -> Void
+
+    init(journal: Journal, loop: any EventLoop) { (self.journal, self.loop) = (journal, loop) }
+
+    /// - Parameter completion: called later, on the loop. Only damage in an entity's history is a failure, which ends the
+    ///   node; other readers get the error as their answer.
+    func begin(_ read: JournalRead, completion: @escaping Completion) {
+        let ticket = ReadTicket()
+        tickets[read.token] = ticket
+        let (group, through) = (read.group, read.through)
+        let answer: Completion = { result in
+            completion(
+                result.flatMapError {
+                    .success(.failed(RequestFailure(.invalid, Failure.Code($0.code.description), $0.message)))
+                })
+        }
+        switch read.subject {
+        case .history(let history):
+            let limit = Int(history.limit)
+            journal.events(
+                group, entity: history.entity, after: history.after, limit: limit, from: history.from,
+                committed: through,
+                bytesMax: EntityHistory.pageBytesMax, isWanted: ticket.isWanted
+            ) { completion($0.map { EventPage.response($0, limit: limit, through: through, as: read.form) }) }
+        case .feed(let selection):
+            journal.feed(group, selection, through: through, as: read.form, isWanted: ticket.isWanted) {
+                answer($0.map(Response.document))
+            }
+        case .traces(let entity): journal.traces(group, of: entity, through: through) { answer($0.map(Response.json)) }
+        case .list(let selection, let changed, let quarantined):
+            journal.entities(group, selection, changed: changed, quarantined: quarantined, isWanted: ticket.isWanted) {
+                answer($0.map(Self.response))
+            }
+        case .entries(let from, let through):
+            journal.entries(group, from: from, through: through, bytesMax: ReplicaInquiry.pageBytes) {
+                answer($0.map { .document(EntryPage(entries: $0.entries).encoded()) })
+            }
+        case .digest(let from, let through):
+            journal.digest(group, from: from, through: through, bytesMax: ReplicaInquiry.digestBytes) {
+                answer($0.map(Response.json))
+            }
+        case .states(let index, let after):
+            journal.states(group, at: index, after: after) { answer($0.map { .document($0.encoded()) }) }
+        case .checkpoint(let offset): checkpoint(of: group, from: offset, answer)
+        }
+    }
+
+    /// The read is answered, or nobody waits for it any more.
+    func end(_ token: UInt64) { tickets.removeValue(forKey: token)?.cancel() }
+
+    /// The tool that fetched a checkpoint may be gone.
+    func tick() { if kept.map({ $0.until < clock.now }) ?? false { kept = nil } }
+
+    private func checkpoint(of group: GroupID, from offset: UInt64, _ answer: @escaping Completion) {
+        if offset > 0, let checkpoint = kept?.checkpoint, kept?.group == group {
+            kept?.until = clock.now + Self.keepingTime
+            // Not at once: a turn inside the current one would drop that one's remaining outputs.
+            return loop.execute { answer(.success(Self.part(of: checkpoint, from: offset))) }
+        }
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        journal.checkpoint(of: group) { result in
+            answer(
+                result.map { found in
+                    guard let found else {
+                        return .failed(
+                            RequestFailure(.invalid, Failure.Code("no-checkpoint"), "there is no checkpoint yet"))
+                    }
+                    bound.value.kept = (group, found, bound.value.clock.now + Self.keepingTime)
+                    return Self.part(of: found, from: offset)
+                })
+        }
+    }
+
+    private static func part(of checkpoint: EncodedCheckpoint, from offset: UInt64) -> Response {
+        let start = Int(clamping: min(offset, UInt64(checkpoint.bytes.count)))
+        let end = min(checkpoint.bytes.count, start + ReplicaInquiry.pageBytes)
+        return .document(
+            CheckpointPart(
+                point: checkpoint.point, bytesTotal: UInt64(checkpoint.bytes.count), offset: UInt64(start),
+                bytes: Array(checkpoint.bytes[start..<end])
+            ).encoded())
+    }
+    private static func response(_ page: Result<EntityPage, ConditionError>) -> Response {
+        switch page {
+        case .success(let page): .json(page)
+        case .failure(let error): .failed(RequestFailure(.invalid, .badExpression, error.message))
+        }
+    }
+}
+
+/// Whether a caller still waits for a read. The event loop sets it, and the journal's thread checks it.
+private final class ReadTicket: Sendable {
+    private let wanted = Mutex(true)
+
+    func isWanted() -> Bool { wanted.withLock { $0 } }
+    func cancel() { wanted.withLock { $0 = false } }
+}
+
+extension EventPage {
+    /// The answer for a page of the journal. A page that has reached a limit may not be the last.
+    static func response(_ stored: [StoredEvent], limit: Int, through: LogIndex, as form: EventForm?) -> Response {
+        let events = stored.map { event in
+            var shown = EntityEvent(
+                revision: event.revision, index: event.index, term: event.term, event: JSONText(checked: event.event),
+                version: event.version,
+                requestID: event.request?.key, caller: event.caller, recordedAt: event.recordedAt.milliseconds)
+            // One that cannot be read is shown as it is.
+            if let form, event.version < form.version, let parts = try? form.read(event.event, of: event.version),
+                parts != [event.event]
+            {
+                shown.today = parts.map { JSONText(checked: $0) }
+            }
+            return shown
+        }
+        let bytes = stored.reduce(0) { $0 + $1.event.count }
+        let page = EventPage(
+            events: events, through: through, isLast: stored.count < limit && bytes < EntityHistory.pageBytesMax)
+        do throws(JSONError) {
+            return .document(try JSON.encode(page, reserving: bytes + 128 * stored.count + 64))
+        } catch {
+            return .failed(
+                RequestFailure(.invalid, .quarantined, "the entity's events cannot be written as JSON: \(error)"))
+        }
+    }
+}
+
+extension RequestID {
+    /// The caller's idempotency key.
+    fileprivate var key: String? {
+        if case .key(let bytes) = self { String(decoding: bytes, as: UTF8.self) } else { nil }
+    }
+}

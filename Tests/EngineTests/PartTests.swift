@@ -1,0 +1,50 @@
+import HoldfastPrimitives
+import Testing
+
+@testable import HoldfastEngine
+
+/// Parts of the engine, each without an engine.
+struct PartTests {
+    private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
+
+    @Test func `a silent peer is suspected once, but not for the time that this process was paused`() {
+        let peer = PeerState()
+        #expect(!peer.connected(startCounter: 1, version: 3) && !peer.heard(now: at(0)))
+        peer.resumed(now: at(5_000))
+        let suspicions = [5_600, 5_601, 5_700].map { peer.suspect(ifSilentFor: .milliseconds(600), now: at($0)) }
+        #expect(suspicions == [false, true, false])
+        #expect(peer.heard(now: at(6_000)) && peer.heardSince == at(6_000))
+    }
+
+    @Test func `a restarted peer must report its kinds again`() {
+        let peer = PeerState()
+        _ = peer.connected(startCounter: 1, version: 3)
+        peer.runs(["counter", "order", "order:3"])
+        #expect(!peer.connected(startCounter: 1, version: 3))
+        #expect(peer.kinds == ["counter", "order"] && peer.versions == ["order": 3])
+        #expect(peer.connected(startCounter: 2, version: 3) && peer.kinds == nil)
+    }
+
+    @Test func `a majority is lost after an unbroken time, and each change is reported once`() {
+        var watch = MajorityWatch()
+        let steps: [(Int64, Bool)] = [(0, true), (4, false), (5, true), (9, true), (10, true), (11, true), (12, false)]
+        let changes = steps.filter { watch.update(isMissing: $1, now: at($0), timeout: .milliseconds(5)) }
+        #expect(changes.map(\.0) == [10, 12] && !watch.isLost)
+    }
+
+    @Test(arguments: [(10_999, true), (11_000, false)] as [(Int64, Bool)])
+    func `the loss of a replaced owner matters for ten seconds`(time: Int64, matters: Bool) {
+        var owner = FormerOwner()
+        owner.followed(NodeID(2), now: at(0))
+        owner.replaced(now: at(1_000))
+        owner.noteLoss(of: NodeID(3), leader: NodeID(1), now: at(time))
+        owner.noteLoss(of: NodeID(2), leader: NodeID(1), now: at(time))
+        #expect(owner.lost == (matters ? NodeID(2) : nil))
+    }
+
+    @Test func `leaders report changes often, and everything now and then`() {
+        var reporter = Reporter(now: at(0))
+        let due = [200, 300, 400, 2_000, 2_200].map { reporter.due(now: at($0), EngineSettings()) }
+        #expect(due == [.changes, nil, .changes, .everything, .changes])
+    }
+}
