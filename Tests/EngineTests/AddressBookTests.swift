@@ -59,3 +59,14 @@ import Testing
         #expect(engine.refusal(of: NodeID(3), file: file, starts: starts(first)) == nil)
     }
 }
+
+extension AddressBookTests {
+    @Test func `a node that is no member any more does not count as connected`() throws {
+        let node = try LoneNode()
+        node.turn { $0.learnPeers([EngineOutputs.PeerAddress(node: NodeID(2), address: "b:1")]) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 3) }
+        #expect(node.engine.standing.peersConnected == 1)
+        node.turn { $0.learnPeers([]) }
+        #expect(node.engine.standing.peersConnected == 0)
+    }
+}

@@ -11,7 +11,7 @@ import Testing
         static let kind = "till"
         static let commands: Commands<Self> = [
             "pay": Pay.self, "back": Back.self, "later": Later.self, "stop": Stop.self, "now": Now.self,
-            "nightly": Nightly.self, "bill": Bill.self,
+            "nightly": Nightly.self, "bill": Bill.self, "settle": Settle.self,
         ]
         var paid = 0
         enum Event: Codable, Sendable { case paid(Int) }
@@ -47,6 +47,9 @@ import Testing
         struct Stop: Command {
             func decide(_: Till) -> Decision<Event, Done> { Decision(events: [], reply: Done()).cancel("t") }
         }
+        struct Settle: Command {
+            func decide(_: Till) -> Decision<Event, Done> { Decision(.paid(0)).cancel("t").perform(Bill.Print()) }
+        }
         struct Now: Command {
             func decide(_: Till, in context: Context) -> Decision<Event, String> {
                 .reply("\(context.id) \(context.revision) \(context.now.milliseconds) \(context.caller ?? "-")")
@@ -58,6 +61,22 @@ import Testing
         var command = CommandRequest(entity: Array("a".utf8), name: name, payload: Array(payload.utf8))
         command.work = work
         return command
+    }
+
+    @Test func `a full shard refuses only decisions that leave more waiting than before`() throws {
+        var settings = ShardSettings()
+        settings.workMax = 1
+        var leader = try Leader(KindRuntime(Till.self), settings: settings)
+        _ = try leader.run(Self.command("later"))
+        #expect(try leader.send(Self.command("bill")).code == .overloaded)
+        #expect(try leader.send(Self.command("later")).isProposal)
+        #expect(try leader.send(Self.command("settle")).isProposal)
+        // The timer's room is taken, although that is not committed yet.
+        #expect(try leader.send(Self.command("settle")).code == .overloaded)
+        #expect(try leader.send(Self.command("later")).code == .overloaded)
+        #expect(try leader.send(Self.command("stop")).isProposal)
+        try leader.commit()
+        #expect(leader.replica.machine.allWork.map(\.type) == [.effect])
     }
 
     @Test func `a message is due from the entry that sends it to the one that completes it`() throws {

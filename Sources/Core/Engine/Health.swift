@@ -101,7 +101,7 @@ extension Engine {
         standing.replicas = replicas.count
         standing.pending = admission.count
         standing.forwarding = forwarded.items.count
-        standing.peersConnected = peers.connected.count
+        standing.peersConnected = addressBook.addresses.count { peers[$0.node]?.isConnected ?? false }
         standing.isDiskImpaired = disk.isImpaired
         var lag: [NodeID: (total: UInt64, largest: UInt64)] = [:]
         for replica in replicas {

@@ -42,6 +42,7 @@ struct Reporter {
 struct Coordinator {
     /// The newest report of each group, by (term, configuration index).
     private(set) var standings: [GroupID: GroupStanding] = [:]
+    private var heardAt: [GroupID: Instant] = [:]
     /// Orders sent and not yet carried out, with the time of sending.
     fileprivate var pending: [(order: GroupOrder, sent: Instant)] = []
     /// Since when this node has been the coordinator; nil if it is not.
@@ -58,7 +59,12 @@ struct Coordinator {
     /// A coordinator that was paused has heard from nobody, which says nothing about them.
     mutating func resumed(now: Instant) { if since != nil { since = now } }
 
-    mutating func heard(_ news: [GroupStanding]) {
+    /// Whether the group's leader still repeats its report. One that has lost its majority steps down without a successor.
+    func isLed(_ group: GroupID, now: Instant, _ settings: EngineSettings) -> Bool {
+        heardAt[group].map { now - $0 <= max(settings.fullReportInterval, settings.reportInterval) * 3 } ?? false
+    }
+
+    mutating func heard(_ news: [GroupStanding], now: Instant) {
         for standing in news {
             if let known = standings[standing.report.group]?.report,
                 (known.term, known.configurationIndex) > (standing.report.term, standing.report.configurationIndex)
@@ -66,6 +72,7 @@ struct Coordinator {
                 continue
             }
             standings[standing.report.group] = standing
+            heardAt[standing.report.group] = now
         }
     }
 
@@ -97,7 +104,7 @@ extension Engine {
         let states = replicas.filter { $0.servingTerm != nil }.map(standing)
         let news = reporter.news(states)
         guard !news.isEmpty else { return }
-        if target == node { coordinator.heard(news) } else { post(.report(news), to: target) }
+        if target == node { coordinator.heard(news, now: now) } else { post(.report(news), to: target) }
     }
 
     private func standing(of replica: Replica) -> GroupStanding {
@@ -194,7 +201,9 @@ extension Engine {
         }
         for record in directory.shards {
             let standing = coordinator.standings[record.group]
-            let isLed = standing.map { isReachable($0.report.leader) } ?? false
+            let isLed =
+                standing.map { isReachable($0.report.leader) && coordinator.isLed(record.group, now: now, settings) }
+                ?? false
             if isLed, let owner = standing?.report.leader { owned[owner, default: 0] += 1 }
             for voter in standing?.report.voters ?? record.reported.voters { held[voter, default: 0] += 1 }
             shards.append(

@@ -255,7 +255,7 @@ extension Engine {
         case .reply(let id, let response): forwardedReply(id, response, from: peer)
         case .kinds(let kinds): peers[peer]?.runs(kinds)
         case .clock(let wall): peers[peer]?.clock = (wall, now)
-        case .report(let standings): coordinator.heard(standings)
+        case .report(let standings): coordinator.heard(standings, now: now)
         case .order(let order): obey(order)
         case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
         case .checkpointProgress(let group, let index, let bytes):

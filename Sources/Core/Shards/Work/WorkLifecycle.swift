@@ -116,16 +116,19 @@ extension ShardMachine {
             if let message = proposal.outcome.refusalMessage, work.items[id]?.due == nil {
                 proposal.actions.append(.park(Parked(work: id, reason: "\(command.name) was refused: \(message)")))
             } else if !settings.broken.contains(.followUpApart) {
-                proposal.actions.append(renewal(of: id, besides: proposal.actions) ?? .done([id]))
+                proposal.actions.append(nextRun(of: id, besides: proposal.actions) ?? .done([id]))
             }
         }
         if let caller = command.caller {
             record.details!.metadata = try write(RecordMetadata(caller: caller), JSONCoder(), as: "the caller's name")
         }
         guard !proposal.actions.isEmpty else { return }
-        if command.work == nil, work.items.count >= settings.workMax {
+        if command.work == nil, work.items.count >= settings.workMax,
+            growth(by: proposal.actions, of: command.entity) > 0
+        {
             throw Failure(
-                .overloaded, "the shard has \(work.items.count) messages, timers and effects waiting",
+                .overloaded,
+                "the shard has \(work.items.count) messages, timers and effects waiting, and takes no command that adds to them; nothing happened. `outbox list` shows them",
                 retryAfterMilliseconds: 1_000)
         }
         let now = Moment(record.recordedAt)
@@ -133,8 +136,8 @@ extension ShardMachine {
             switch action {
             case .timer(var order):
                 guard let schedule = order.schedule else { continue }
-                let standing = standingTime(of: order, setBy: command)
-                let due = if let standing { standing } else { try schedule.next(after: now) }
+                let kept = keptTime(of: order, setBy: command)
+                let due = if let kept { kept } else { try schedule.next(after: now) }
                 order.after = (due - now).wholeMilliseconds
                 proposal.actions[position] = .timer(order)
             case .perform(var order) where floor >= FormatVersion.third:
@@ -147,6 +150,37 @@ extension ShardMachine {
             proposal.actions, as: "the list of messages, timers and effects of \(command.name)")
     }
 
+    /// How many more items wait after a decision than before it.
+    private func growth(by actions: [Action], of entity: [UInt8]) -> Int {
+        var growth = 0
+        var isSet: [TimerKey: Bool] = [:]
+        for action in actions {
+            guard let key = TimerKey(action, of: entity) else {
+                growth += 1
+                continue
+            }
+            let willBeSet = if case .timer = action { true } else { false }
+            let wasSet = isSet.updateValue(willBeSet, forKey: key) ?? (newestTimer(key) != nil)
+            growth += (willBeSet ? 1 : 0) - (wasSet ? 1 : 0)
+        }
+        return growth
+    }
+
+    /// A timer as of the newest proposal; nil if it is not set. A parked one has no due time.
+    private func newestTimer(_ key: TimerKey) -> (order: TimerOrder, due: Moment?)? {
+        guard renewing[key] != nil else {
+            guard let item = work.timer(key), case .timer(let order) = item.order else { return nil }
+            return (order, item.parked == nil ? item.due.map { Moment(milliseconds: $0) } : nil)
+        }
+        for proposal in proposals.queue.reversed().lazy.map(\.record.proposal) {
+            let entity = entities.slots[proposal.position].id
+            guard let last = proposal.actions.last(where: { TimerKey($0, of: entity) == key }) else { continue }
+            guard case .timer(let order) = last else { return nil }
+            return (order, Moment(proposal.recordedAt) + .milliseconds(order.after))
+        }
+        return nil
+    }
+
     /// A hash, as an erasure must be able to remove the salt itself everywhere.
     private static func nonce(_ salt: UniqueID) -> UInt64 {
         withUnsafeBytes(of: (salt.high, salt.low)) { Checksum.xxh64($0, seed: 0x6E6F_6E63_65) }
@@ -154,27 +188,14 @@ extension ShardMachine {
 
     /// The time of a timer that is set again with the same schedule, so that an overdue run is not lost. Nil if the
     /// schedule is another, or if the timer's own command sets it.
-    private func standingTime(of order: TimerOrder, setBy command: CommandRequest) -> Moment? {
+    private func keptTime(of order: TimerOrder, setBy command: CommandRequest) -> Moment? {
         let key = TimerKey(entity: String(decoding: command.entity, as: UTF8.self), name: order.name)
         if let id = command.work, let item = work.items[id], TimerKey(item) == key { return nil }
-        guard renewing[key] != nil else {
-            guard let item = work.timer(key), case .timer(let old) = item.order, old.schedule == order.schedule,
-                item.parked == nil
-            else { return nil }
-            return item.due.map { Moment(milliseconds: $0) }
-        }
-        // The log has a newer change that is not yet applied.
-        for proposal in proposals.queue.reversed().lazy.map(\.record.proposal) {
-            let entity = entities.slots[proposal.position].id
-            guard let last = proposal.actions.last(where: { TimerKey($0, of: entity) == key }) else { continue }
-            guard case .timer(let old) = last, old.schedule == order.schedule else { return nil }
-            return Moment(proposal.recordedAt) + .milliseconds(old.after)
-        }
-        return nil
+        return newestTimer(key).flatMap { $0.order.schedule == order.schedule ? $0.due : nil }
     }
 
     /// A timer with a schedule is completed by setting it again, unless its command has set or cancelled it.
-    private func renewal(of id: UInt64, besides actions: [Action]) -> Action? {
+    private func nextRun(of id: UInt64, besides actions: [Action]) -> Action? {
         guard let item = work.items[id], let key = TimerKey(item), case .timer(let order) = item.order,
             order.schedule != nil
         else { return nil }
