@@ -25,7 +25,7 @@
 @attached(member, names: arbitrary)
 @attached(memberAttribute)
 @attached(
-    extension, conformances: CallableEntity, DirectJSON, AlwaysStorable,
+    extension, conformances: Entity, CallableEntity, DirectJSON, AlwaysStorable,
     names: named(init(json:)), named(write(to:)), named(recognize(_:)), named(init(wholeNumber:)))
 public macro Entity(_ kind: String, version: UInt32 = 1) =
     #externalMacro(module: "HoldfastMacroPlugin", type: "EntityMacro")

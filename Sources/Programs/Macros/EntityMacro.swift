@@ -115,7 +115,8 @@ extension EntityMacro: ExtensionMacro {
     ) throws -> [ExtensionDeclSyntax] {
         guard let structure = declaration.as(StructDeclSyntax.self) else { return [] }
         let wanted = protocols.map(\.text)
-        var conformances = ["CallableEntity"]
+        // `CallableEntity` implies `Entity`, but the compiler does not see that from other files.
+        var conformances = ["Entity", "CallableEntity"]
         var code = ""
         if wanted.contains("DirectJSON"), let coding = try DirectCoding(structure) {
             conformances.append("DirectJSON")
