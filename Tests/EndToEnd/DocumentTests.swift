@@ -21,16 +21,19 @@ extension EndToEnd {
             /// Which command or option in the words after the program's name does not exist; nil if all do.
             func flaw(in words: some Sequence<String>) -> String? {
                 var command = self
+                // After an option, a word may be its value.
+                var hasOptions = false
                 for word in words {
                     if word.hasPrefix("--") {
                         let option = String(word.dropFirst(2).prefix { $0.isLetter || $0.isNumber || $0 == "-" })
                         // A group also accepts the options of its default command.
                         guard command.has(option) || (command.subcommands ?? []).contains(where: { $0.has(option) })
                         else { return "“\(command.commandName)” has no --\(option)" }
+                        hasOptions = true
                     } else if let next = command.subcommands?.first(where: { $0.commandName == word }) {
                         command = next
                     } else if command.arguments?.contains(where: { $0.names == nil }) != true,
-                        !(command.subcommands ?? []).isEmpty, command.commandName == commandName
+                        !(command.subcommands ?? []).isEmpty, command.commandName == commandName || !hasOptions
                     {
                         return "there is no command “\(word)”"
                     }
@@ -72,7 +75,7 @@ extension EndToEnd {
             return try JSONDecoder().decode(Command.Dump.self, from: Data(process.output.utf8)).command
         }
 
-        @Test func `every command that a document names is there, with its options`() async throws {
+        @Test func `every command that a document names exists, with its options`() async throws {
             let parsers = [
                 "holdfast": try await Self.parser("holdfast"),
                 "holdfast-examples": try await Self.parser("holdfast-examples"),
@@ -91,7 +94,7 @@ extension EndToEnd {
             #expect(count > 100)
         }
 
-        @Test func `a command or an option that there is not is found`() async throws {
+        @Test func `a command or an option that does not exist is reported`() async throws {
             let parser = try await Self.parser("holdfast")
             func flaw(_ line: String) -> String? {
                 Self.calls(in: line).lazy.compactMap { parser.flaw(in: $0.words) }.first
@@ -100,6 +103,7 @@ extension EndToEnd {
             #expect(flaw("sudo install .build/release/holdfast /usr/local/bin") == nil)
             #expect(flaw("holdfast counter get alice --nowhere")?.contains("--nowhere") == true)
             #expect(flaw("x=$(holdfast clutser status)")?.contains("clutser") == true)
+            #expect(flaw("holdfast cluster stauts")?.contains("stauts") == true)
         }
     }
 }

@@ -11,6 +11,12 @@ import Testing
         try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8)
     }
 
+    /// The code of each Swift file in a folder, so that files can be renamed and merged.
+    private static func sources(in folder: String) throws -> [String] {
+        try FileManager.default.subpathsOfDirectory(atPath: root.appendingPathComponent(folder).path)
+            .filter { $0.hasSuffix(".swift") }.map { code(try text(folder + "/" + $0)) }
+    }
+
     /// Names that differ in the first article's own package.
     private static let names = [
         #"builtProgram("Bank")"#: #"builtProgram("holdfast-examples")"#,
@@ -19,7 +25,6 @@ import Testing
         name: "holdfast-examples", kinds: [BankAccount.self, ShoppingCart.self, RateLimiter.self, Order.self, Lease.self], effects: effects, readModels: readModels
         ).with([DemoCommand.self, CrashTestCommand.self]).run()
         """,
-        "`Bank node": "`holdfast-examples node",
     ]
 
     /// Code without imports and line breaks, which may differ.
@@ -35,10 +40,11 @@ import Testing
         }
     }
 
-    /// Looks for each Swift block of an article in the compiled files.
+    /// Looks for each Swift block of an article in the files of `folders`.
     /// - Parameter names: names that differ in the tutorial's own package.
-    private func check(_ article: String, blocks count: Int, in files: [String], names: [String: String]) throws {
-        let sources = try files.map { Self.code(try Self.text($0)) }
+    private func check(_ article: String, blocks count: Int, in folders: [String], names: [String: String] = [:]) throws
+    {
+        let sources = try folders.flatMap(Self.sources)
         let blocks = Self.blocks(of: "swift", in: try Self.text("Sources/API/Holdfast/Holdfast.docc/\(article).md"))
         #expect(blocks.count == count)
         for block in blocks where !block.hasPrefix("// swift-tools-version") {
@@ -52,37 +58,24 @@ import Testing
     @Test func `every Swift block is in a file that is compiled`() throws {
         try check(
             "YourFirstEntity", blocks: 6,
-            in: [
-                "Sources/Programs/Examples/BankAccount.swift", "Sources/Programs/Examples/BankAccount+Transfer.swift",
-                "Sources/Programs/Examples/Program.swift", "Tests/ExamplesTests/BankAccountTests.swift",
-                "Tests/EndToEnd/ExampleTests.swift",
-            ], names: Self.names)
-        try check(
-            "ChangingAnEntity", blocks: 6,
-            in: [
-                "Tests/Support/Bank/After/BankAccount.swift", "Tests/Support/Bank/After/BankAccount+Transfer.swift",
-                "Tests/EndToEnd/ChangingTests.swift",
-            ], names: [:])
-        try check("ActingTogether", blocks: 3, in: ["Tests/ExamplesTests/RecipeTests.swift"], names: [:])
-        try check("RunningNightly", blocks: 2, in: ["Tests/ExamplesTests/NightlyTests.swift"], names: [:])
-        try check(
-            "WithMacros", blocks: 3,
-            in: ["Tests/MacrosTests/Account.swift", "Tests/MacrosTests/AccountTests.swift"], names: [:])
+            in: ["Sources/Programs/Examples", "Tests/ExamplesTests", "Tests/EndToEnd"], names: Self.names)
+        try check("ChangingAnEntity", blocks: 6, in: ["Tests/Support/Bank/After", "Tests/EndToEnd"])
+        try check("ActingTogether", blocks: 3, in: ["Tests/ExamplesTests"])
+        try check("RunningNightly", blocks: 2, in: ["Tests/ExamplesTests"])
+        try check("WithMacros", blocks: 3, in: ["Tests/MacrosTests"])
     }
 
     @Test func `the entity of the README is compiled`() throws {
         let shown = try #require(
             Self.blocks(of: "swift", in: try Self.text("README.md")).first { $0.contains("@Entity") })
-        let compiled =
-            Self.code(try Self.text("Tests/MacrosTests/Account.swift"))
-            + Self.code(try Self.text("Tests/MacrosTests/AccountTests.swift"))
+        let compiled = try Self.sources(in: "Tests/MacrosTests").joined()
         // Skips omitted parts, and the line that creates the node, which tests do differently.
         for part in shown.components(separatedBy: "\n\n") where !part.contains("…") && !part.contains("Node.start") {
             #expect(compiled.contains(Self.code(part)), "not compiled as it stands:\n\(part)")
         }
     }
 
-    @Test func `the manifest names products that there are`() throws {
+    @Test func `the manifest names products that exist`() throws {
         let blocks = Self.blocks(
             of: "swift", in: try Self.text("Sources/API/Holdfast/Holdfast.docc/YourFirstEntity.md"))
         let manifest = try #require(blocks.first { $0.hasPrefix("// swift-tools-version: 6.2\n") })
