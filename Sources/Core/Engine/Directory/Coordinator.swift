@@ -235,7 +235,7 @@ extension Engine {
         return ClusterStatus(
             cluster: cluster, coordinator: node, members: members, shards: shards,
             programs: runningKinds(directory.members.map(\.id)),
-            timersHeldBefore: directory.timersHeldBefore, format: formatFloor)
+            timersHeldBefore: directory.timersHeldBefore, format: directory.formatFloor)
     }
 
     private func isReachable(_ peer: NodeID) -> Bool { peer == node || peers.isInReach(peer) }
