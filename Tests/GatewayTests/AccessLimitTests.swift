@@ -46,10 +46,10 @@ import Testing
     }
 
     /// The result for a token whose ids begin with `mine-` when it requests something else.
-    private enum Door { case open, leavesOut, refused }
+    private enum Access { case open, leavesOut, refused }
 
     /// Every route in the API description. If one is missing here, the test fails: add what a limited token gets there.
-    private static let doors: [String: Door] = [
+    private static let accessByPath: [String: Access] = [
         "/": .open, "/healthz": .open, "/readyz": .open,
         "/openapi.json": .leavesOut, "/v1/kinds": .leavesOut, "/v1/consumers": .leavesOut, "/v1/outbox": .leavesOut,
         "/v1/entities/{kind}": .refused, "/v1/events/{kind}": .refused, "/v1/entities/{kind}/{id}": .refused,
@@ -64,7 +64,7 @@ import Testing
         "/v1/cluster/erasures": .refused, "/v1/kinds/activate": .refused, "/v1/entity/remake": .refused,
     ]
 
-    @Test func `every door refuses a limited token what it is not for, or leaves it out`() async throws {
+    @Test func `every route refuses a limited token what it is not for, or leaves it out`() async throws {
         try await run(["notes": AccessLimits(kinds: ["note"], prefixes: ["mine-"])]) { (ask) async throws in
             for id in ["mine-1", "other-1"] {
                 #expect(try await ask("all", "POST", "/v1/entities/note/\(id)/write", #"{"text":"x"}"#).status == 200)
@@ -83,15 +83,15 @@ import Testing
                         template = String(template[..<id.upperBound]) + "{name}"
                     }
                 }
-                let door = try #require(
-                    Self.doors[template], "\(path.key) has no word here on what a limited token gets")
+                let access = try #require(
+                    Self.accessByPath[template], "\(path.key) has no word here on what a limited token gets")
                 seen.insert(template)
                 for method in ["get", "post", "delete"] where path.value[method] != nil {
                     // Another kind, or another entity of its own kind.
                     let target = path.key.replacing("{id}", with: kind == "note" ? "other-1" : "mine-1")
                     if kind == "note", !path.key.contains("{id}") { continue }
                     let answer = try await ask("notes", method.uppercased(), target, method == "post" ? "{}" : nil)
-                    switch door {
+                    switch access {
                     case .open: #expect(answer.status == 200, "\(method) \(target): \(answer)")
                     case .leavesOut:
                         #expect(
@@ -104,7 +104,7 @@ import Testing
                     }
                 }
             }
-            #expect(seen == Set(Self.doors.keys), "some routes are there no more")
+            #expect(seen == Set(Self.accessByPath.keys), "some routes are there no more")
             #expect(try await ask("notes", "GET", "/v1/outbox", nil).body.contains("mine-1"))
             #expect(try await ask("notes", "GET", "/v1/consumers", nil).body.contains("note-mailer"))
             let untouched = try await ask("all", "GET", "/v1/entities/note/other-1", nil)

@@ -1,6 +1,6 @@
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import NIOCore
 import NIOPosix
 import Testing

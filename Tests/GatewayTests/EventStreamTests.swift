@@ -1,8 +1,8 @@
 import Foundation
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastGateway

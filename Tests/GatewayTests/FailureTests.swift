@@ -1,7 +1,7 @@
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastGateway

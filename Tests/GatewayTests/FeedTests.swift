@@ -1,7 +1,7 @@
 import Foundation
-import HoldfastEngine
 import HoldfastJSON
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastClient

@@ -1,7 +1,7 @@
 import Foundation
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
+import HoldfastProtocol
 import HoldfastShards
 import Logging
 import ServiceLifecycle

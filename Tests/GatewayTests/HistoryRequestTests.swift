@@ -1,6 +1,6 @@
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 /// The request for events, in the form that nodes send each other.

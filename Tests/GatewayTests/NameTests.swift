@@ -42,6 +42,8 @@ import Testing
             }
             let events = try await HTTPAnswer.to("GET", "\(path)/events", at: address)
             #expect(events.json["events"]?.array?.count == 1, "\(events)")
+            let other = try await HTTPAnswer.to("PUT", "\(path)/events", at: address)
+            #expect(other.status == 405 && other.fields["allow"] == "GET, HEAD, POST", "\(other)")
 
             let description = try await HTTPAnswer.to("GET", "/openapi.json", at: address).json
             let item = description["paths"]?["/v1/entities/visit/{id}/events"]

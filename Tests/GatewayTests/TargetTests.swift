@@ -1,3 +1,4 @@
+import HTTPTypes
 import HoldfastPrimitives
 import Testing
 
@@ -6,13 +7,13 @@ import Testing
 @Suite struct TargetTests {
     @Test func `paths are decoded once, by segment`() throws {
         let target = try RequestTarget("/v1/entities/counter/a%2Fb%252F/increment?x=%20y&z")
-        #expect(target.place == .member(kind: "counter", id: Array("a/b%2F".utf8), name: "increment"))
+        #expect((target.kind, target.id, target.name) == ("counter", Array("a/b%2F".utf8), "increment"))
         #expect(target.query.map(\.name) == ["x", "z"] && target.query.map(\.value) == [" y", ""])
     }
 
     @Test func `a plus sign is a space in a query, and itself in a path`() throws {
         let target = try RequestTarget("/v1/entities/counter/a+b/increment?x=1+%3c+2%2B3")
-        #expect(target.place == .member(kind: "counter", id: Array("a+b".utf8), name: "increment"))
+        #expect((target.kind, target.id, target.name) == ("counter", Array("a+b".utf8), "increment"))
         #expect(target.query.map(\.value) == ["1 < 2+3"])
     }
 
@@ -22,16 +23,16 @@ import Testing
 
     @Test func `who wants a stream says so, and who says no gets none`() {
         for accept in ["text/event-stream", "application/json, Text/Event-Stream; q=0.5", "text/event-stream;q=0.001"] {
-            #expect(Endpoints.wantsStream(accept), "\(accept)")
+            #expect(EventStream.isAccepted(by: accept), "\(accept)")
         }
         for accept in [nil, "*/*", "text/event-stream;q=0, application/json", "text/event-stream; q=0.000"] {
-            #expect(!Endpoints.wantsStream(accept), "\(accept ?? "")")
+            #expect(!EventStream.isAccepted(by: accept), "\(accept ?? "")")
         }
     }
 
     @Test func `the absolute form is read as well`() throws {
-        #expect(try RequestTarget("http://host:1/v1/cluster?a=b").place == .cluster)
-        #expect(try RequestTarget("http://host").place == .dashboard)
+        #expect(try RequestTarget("http://host:1/v1/cluster?a=b").route.path == "/v1/cluster")
+        #expect(try RequestTarget("http://host").route.path == "/")
     }
 
     @Test func `no text makes it trap`() {
@@ -52,5 +53,14 @@ import Testing
         #expect(Timestamp.iso8601(milliseconds: -1) == "1969-12-31T23:59:59.999Z")
         #expect(Timestamp.iso8601(milliseconds: 4_102_444_799_000) == "2099-12-31T23:59:59.000Z")
         for extreme in [Int64.min, .max] { #expect(Timestamp.iso8601(milliseconds: extreme).hasSuffix("Z")) }
+    }
+
+    @Test func `each operation is the only one for its method and path`() throws {
+        let names = KindNames.Names(isRunning: true, commands: ["{command}"], queries: ["{query}"])
+        for operation in HTTPOperation.all {
+            let target = try RequestTarget(operation.path)
+            let found = target.route.operations(named: target.name, names).filter { $0.method == operation.method }
+            #expect(found.map(\.id) == [operation.id])
+        }
     }
 }

@@ -1,8 +1,8 @@
 import Foundation
 import HTTPTypes
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
+import HoldfastProtocol
 import InMemoryTracing
 import Testing
 import Tracing
@@ -39,7 +39,7 @@ import Tracing
     }
 
     @Test func `the fields of a request are read as a tracer names them`() {
-        let extractor = HTTPTrace.FieldsExtractor()
+        let extractor = Responder.FieldsExtractor()
         #expect(extractor.extract(key: "traceparent", from: [.init("TraceParent")!: "00-a-b-01"]) == "00-a-b-01")
         #expect(extractor.extract(key: "traceparent", from: [:]) == nil)
         #expect(extractor.extract(key: "not a name", from: [:]) == nil)

@@ -1,10 +1,10 @@
-internal import HoldfastEngine
 public import HoldfastNode
+internal import HoldfastProtocol
+internal import HoldfastShards
 internal import HoldfastTransport
 internal import NIOCore
 internal import NIOPosix
 public import ServiceLifecycle
-internal import Synchronization
 
 /// Serves a node's HTTP API: entities of all registered kinds, the cluster and health checks.
 ///
@@ -13,12 +13,10 @@ internal import Synchronization
 /// // Both are services: run them in one group, the gateway after the node, so that it ends first.
 /// ```
 public final class Gateway: Service {
-    private let endpoints: Endpoints
+    private let responder: Responder
     /// The number of event loops. Each request is read, answered and written on its connection's loop.
     private static let threadsMax = 4
     private let entrance: GatewayEntrance
-    /// Nil for HTTP without TLS.
-    private let security: TransportSecurity?
     private let listening = AsyncStream.makeStream(of: String.self)
 
     /// Uses TLS with the node's own certificate, if the node has one.
@@ -35,15 +33,14 @@ public final class Gateway: Service {
     init(backend: any GatewayBackend, entrance: GatewayEntrance, security: TransportSecurity? = nil) {
         let configuration = entrance.configuration
         self.entrance = entrance
-        self.security = security
-        endpoints = Endpoints(
+        responder = Responder(
             backend, configuration, access: entrance.access, security: security,
-            isForThisMachine: entrance.listen.isLoopback && entrance.access == nil && security == nil
+            isLoopbackOnly: entrance.listen.isLoopback && entrance.access == nil && security == nil
                 && !configuration.isInsecureAllowed)
     }
 
     /// Reads the file of tokens now, rather than within seconds after a change.
-    public func reloadTokens() { endpoints.access?.reload() }
+    public func reloadTokens() { responder.access?.reload() }
 
     /// Waits until the gateway accepts connections. Call it once.
     /// - Returns: `host:port` with the actual port; nil if the gateway ended before.
@@ -76,15 +73,15 @@ public final class Gateway: Service {
         }
         listening.continuation.yield(
             NetworkAddress(host: entrance.listen.host, port: listeners[0].localAddress?.port ?? 0).description)
-        let (connections, streams) = (endpoints.connections, endpoints.streams)
-        async let _ = endpoints.tick()
+        let (connections, streams) = (responder.connections, responder.streams)
+        async let _ = responder.tick()
         // Throws if the group is cancelled; then the gateway does not wait for clients.
-        let isAsked = (try? await gracefulShutdown()) != nil
+        let isGraceful = (try? await gracefulShutdown()) != nil
         // Before the port is closed, so that later answers carry `Connection: close`.
         connections.quiesce()
         for listener in listeners { try? await listener.close() }
         streams.end()
-        await connections.waitForLast(within: isAsked ? endpoints.configuration.drainTimeout : .zero)
+        await connections.waitForLast(within: isGraceful ? responder.configuration.drainTimeout : .zero)
         // Requests that still wait for the node have no client any more. They end with the node at the latest.
         Task {
             await connections.waitForWork()
@@ -94,26 +91,45 @@ public final class Gateway: Service {
 
     /// Accepts connections, each with TLS, if configured, and a `ConnectionHandler`.
     private func listeners(on threads: any EventLoopGroup, port: Int) -> EventLoopFuture<[any Channel]> {
-        let (endpoints, security, logger) = (endpoints, security, endpoints.configuration.logger)
-        let responder = GatewayResponder(endpoints: endpoints)
-        let lanes = Dictionary(
-            uniqueKeysWithValues: threads.makeIterator().map { (ObjectIdentifier($0), Lane($0, endpoints)) })
-        for lane in lanes.values { lane.watch() }
+        let (responder, logger) = (responder, responder.configuration.logger)
+        let loops = Dictionary(
+            uniqueKeysWithValues: threads.makeIterator().map { (ObjectIdentifier($0), GatewayLoop($0, responder)) })
+        for loop in loops.values { loop.startCheckingTimeouts() }
         return Sockets.listen(
             on: NetworkAddress(host: entrance.listen.host, port: port), threads,
             gate: {
-                AcceptGate(endpoints.accepting, connectionsMax: endpoints.configuration.connectionsMax, logger: logger)
+                AcceptGate(responder.accepting, connectionsMax: responder.configuration.connectionsMax, logger: logger)
             }
         ) { channel in
             channel.eventLoop.makeCompletedFuture {
                 // A client may close its sending side and still read.
                 try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
                 // Per connection, so that a new certificate is used without a restart.
-                try security?.secureHTTP(channel, logger: logger)
+                try responder.security?.secureHTTP(channel, logger: logger)
                 // Accepted channels run on the group's event loops.
-                let lane = lanes[ObjectIdentifier(channel.eventLoop)]!
-                try channel.pipeline.syncOperations.addHandler(ConnectionHandler(responder, on: lane))
+                let loop = loops[ObjectIdentifier(channel.eventLoop)]!
+                try channel.pipeline.syncOperations.addHandler(ConnectionHandler(responder, on: loop))
             }
         }
     }
 }
+
+/// What a gateway needs from its node.
+protocol GatewayBackend: ClusterAccess {
+    /// Sends several requests at once. Calls each one's `completion` once, on any thread.
+    func perform(together requests: [(request: Request, completion: @Sendable (Response) -> Void)], timeout: Duration)
+    /// Why the node should get no requests now; empty if it serves.
+    func obstacles() async -> [String]
+    /// Problems that need attention although the node serves.
+    func concerns() async -> [String]
+    /// Whether the node's event loop is running. Answers without waiting for it.
+    var isAlive: Bool { get }
+    /// The kinds that the node's process runs, by name.
+    func runningKinds() async -> [KindRuntime]
+    /// The node's measurements; nil if it has stopped.
+    func measurements() async -> NodeMeasurements?
+    /// Calls `body` after each commit of the entity that this node learns of, until the returned watch is released.
+    func watch(_ entity: WatchedEntity, _ body: @escaping @Sendable () -> Void) async -> @Sendable () -> Void
+}
+
+extension Node: GatewayBackend {}

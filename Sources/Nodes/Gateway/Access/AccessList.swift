@@ -11,10 +11,10 @@ final class AccessList: Sendable {
         /// The file's contents when last read, valid or not.
         var bytes: [UInt8]
         /// Why the file was invalid the last time.
-        var trouble: String?
+        var lastError: String?
     }
 
-    let file: String
+    private let file: String
     private let isStream: Bool
     private let logger: Logger
     private let state: Mutex<State>
@@ -35,7 +35,7 @@ final class AccessList: Sendable {
         do throws(AccessFileError) {
             let bytes = try Self.read(file)
             let isNew = state.withLock { state in
-                defer { (state.bytes, state.trouble) = (bytes, nil) }
+                defer { (state.bytes, state.lastError) = (bytes, nil) }
                 return state.bytes != bytes
             }
             guard isNew else { return }
@@ -44,8 +44,8 @@ final class AccessList: Sendable {
             logger.info("the tokens have been reloaded", metadata: ["tokens": "\(callers.count)"])
         } catch {
             let isNew = state.withLock { state in
-                defer { state.trouble = error.description }
-                return state.trouble != error.description
+                defer { state.lastError = error.description }
+                return state.lastError != error.description
             }
             if isNew {
                 logger.error("the new tokens cannot be used; the old ones stay", metadata: ["error": "\(error)"])
@@ -105,7 +105,7 @@ final class AccessList: Sendable {
             throw .unauthorized("the token is not known here, or not any more", problem: "invalid_token")
         }
         guard found.role >= role else {
-            throw .tooLittle(
+            throw .forbidden(
                 "the token has the role \(found.role.rawValue), and this takes \(role.rawValue)", needed: role)
         }
         return found
@@ -127,23 +127,41 @@ final class AccessList: Sendable {
     }
 }
 
+/// The token that an HTTP request came with.
+struct AccessCaller: Hashable, Sendable {
+    /// The token's digest.
+    var digest: [UInt8]
+    var role: AccessRole
+    var name: String
+    var limits: AccessLimits
+}
+
 /// Why a file of tokens is invalid.
 struct AccessFileError: Error, CustomStringConvertible {
     var description: String
     init(_ description: String) { self.description = description }
 }
 
+/// The challenges follow RFC 6750 §3.
 extension GatewayError {
-    /// RFC 6750 §3.
     static func unauthorized(_ message: String, problem: String?) -> GatewayError {
-        var error = GatewayError(.unauthorized, "unauthorized", message)
-        error.challenge = #"Bearer realm="holdfast""# + (problem.map { #", error="\#($0)""# } ?? "")
-        return error
+        let challenge = #"Bearer realm="holdfast""# + (problem.map { #", error="\#($0)""# } ?? "")
+        return GatewayError(.unauthorized, "unauthorized", message, fields: [.wwwAuthenticate: challenge])
     }
 
-    static func tooLittle(_ message: String, needed role: AccessRole) -> GatewayError {
-        var error = GatewayError(.forbidden, "forbidden", message)
-        error.challenge = #"Bearer realm="holdfast", error="insufficient_scope", scope="\#(role.rawValue)""#
-        return error
+    static func forbidden(_ message: String, needed role: AccessRole? = nil) -> GatewayError {
+        let challenge =
+            #"Bearer realm="holdfast", error="insufficient_scope""# + (role.map { #", scope="\#($0.rawValue)""# } ?? "")
+        return GatewayError(.forbidden, "forbidden", message, fields: [.wwwAuthenticate: challenge])
+    }
+}
+
+/// The kind of file at a path, after following links.
+package enum FileKind {
+    /// Whether the path is a pipe, device or socket. Those can only be read once, and must not be replaced by a file.
+    package static func isStream(_ path: String) -> Bool {
+        var status = stat()
+        guard stat(path, &status) == 0 else { return false }
+        return status.st_mode & S_IFMT != S_IFREG && status.st_mode & S_IFMT != S_IFDIR
     }
 }

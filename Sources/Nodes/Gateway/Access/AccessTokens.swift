@@ -33,13 +33,13 @@ package struct AccessTokens: Codable, Hashable, Sendable {
     package init(json: [UInt8]) throws(JSONError) {
         self = try JSON.decode(AccessTokens.self, from: json)
         var names: Set<String> = []
-        for (place, token) in tokens.enumerated() {
+        for (index, token) in tokens.enumerated() {
             guard names.insert(token.name).inserted else {
-                throw JSONError(.invalidValue, "the name “\(token.name)” is given twice", path: "tokens[\(place)].name")
+                throw JSONError(.invalidValue, "the name “\(token.name)” is given twice", path: "tokens[\(index)].name")
             }
             guard token.digest != nil else {
                 throw JSONError(
-                    .invalidValue, "it must be the 64 hexadecimal digits of a SHA-256", path: "tokens[\(place)].sha256")
+                    .invalidValue, "it must be the 64 hexadecimal digits of a SHA-256", path: "tokens[\(index)].sha256")
             }
         }
     }
@@ -94,4 +94,92 @@ extension AccessTokens.Token {
         }
         return bytes
     }
+}
+
+/// What a token allows. Each role includes the ones before it.
+package enum AccessRole: String, Codable, Hashable, Sendable, CaseIterable, Comparable {
+    /// Reads states, events, the cluster's status and metrics.
+    case read
+    /// Also sends commands to entities.
+    case write
+    /// Also changes the cluster.
+    case operate
+
+    package static func < (left: AccessRole, right: AccessRole) -> Bool { left.rank < right.rank }
+
+    private var rank: Int {
+        switch self {
+        case .read: 0
+        case .write: 1
+        case .operate: 2
+        }
+    }
+}
+
+/// Limits a token beyond its role. Nil means no limit.
+package struct AccessLimits: Codable, Hashable, Sendable {
+    package var kinds: [String]?
+    /// The commands it may send. Does not limit queries, states and events.
+    package var commands: [String]?
+    /// The prefixes that entity ids must have.
+    package var prefixes: [String]?
+
+    package init(kinds: [String]? = nil, commands: [String]? = nil, prefixes: [String]? = nil) {
+        (self.kinds, self.commands, self.prefixes) = (kinds, commands, prefixes)
+    }
+
+    /// Throws for unknown members: ignoring a misspelt limit would allow everything.
+    package init(from decoder: any Decoder) throws {
+        for (name, values) in try decoder.singleValueContainer().decode([String: [String]].self) {
+            switch name {
+            case "kinds": kinds = values
+            case "commands": commands = values
+            case "prefixes": prefixes = values
+            default:
+                throw DecodingError.dataCorrupted(
+                    DecodingError.Context(
+                        codingPath: decoder.codingPath,
+                        debugDescription: "the limit “\(name)” is not known; there is kinds, commands, prefixes"))
+            }
+        }
+    }
+
+    package var isEmpty: Bool { self == AccessLimits() }
+
+    /// Throws if the token does not allow the request. Lists that span several kinds or entities use `allows` to leave
+    /// out single items.
+    func check(_ target: RequestTarget, _ scope: HTTPOperation.Scope) throws(GatewayError) {
+        guard !isEmpty else { return }
+        guard scope != .cluster else { throw Self.outside("some entities, and this is about the whole cluster") }
+        if !target.kind.isEmpty { try check(kind: target.kind) }
+        if target.hasID, !allows(target.id) { throw Self.outside(ids) }
+        if let commands, scope == .erasure || scope == .command && !commands.contains(target.name) {
+            throw Self.outside(
+                "the commands \(commands.joined(separator: ", "))"
+                    + (scope == .erasure ? ", and does not erase entities" : ""))
+        }
+    }
+
+    func check(kind: String) throws(GatewayError) {
+        guard allows(kind: kind) else { throw Self.outside("the kinds \((kinds ?? []).joined(separator: ", "))") }
+    }
+
+    func allows(kind: String) -> Bool { kinds?.contains(kind) ?? true }
+
+    func allows(_ id: some Collection<UInt8>) -> Bool { prefixes?.contains { id.starts(with: $0.utf8) } ?? true }
+
+    /// The prefix to list entities by, if the client asks for `wanted`.
+    /// - Throws: 403 if the token allows none of those ids, or if it allows several prefixes, as a list takes one.
+    func prefix(within wanted: String) throws(GatewayError) -> String {
+        guard let prefixes, !allows(wanted.utf8) else { return wanted }
+        let inside = prefixes.filter { $0.utf8.starts(with: wanted.utf8) }
+        guard inside.count == 1 else {
+            throw Self.outside(ids + (inside.isEmpty ? "" : ": name one of them as the prefix"))
+        }
+        return inside[0]
+    }
+
+    private var ids: String { "ids that begin with \((prefixes ?? []).joined(separator: ", "))" }
+
+    private static func outside(_ limits: String) -> GatewayError { .forbidden("the token is limited to \(limits)") }
 }

@@ -13,17 +13,17 @@ enum SHA256 {
         var state = initial
         var schedule = [UInt32](repeating: 0, count: 64)
         for block in stride(from: 0, to: padded.count, by: 64) {
-            for place in 0..<16 {
-                let start = block + place * 4
-                schedule[place] =
+            for index in 0..<16 {
+                let start = block + index * 4
+                schedule[index] =
                     UInt32(padded[start]) << 24 | UInt32(padded[start + 1]) << 16 | UInt32(padded[start + 2]) << 8
                     | UInt32(padded[start + 3])
             }
-            for place in 16..<64 {
-                let (early, late) = (schedule[place - 15], schedule[place - 2])
+            for index in 16..<64 {
+                let (early, late) = (schedule[index - 15], schedule[index - 2])
                 let sigma0 = rotated(early, 7) ^ rotated(early, 18) ^ early >> 3
                 let sigma1 = rotated(late, 17) ^ rotated(late, 19) ^ late >> 10
-                schedule[place] = schedule[place - 16] &+ sigma0 &+ schedule[place - 7] &+ sigma1
+                schedule[index] = schedule[index - 16] &+ sigma0 &+ schedule[index - 7] &+ sigma1
             }
             compress(schedule, into: &state)
         }
@@ -39,14 +39,14 @@ enum SHA256 {
         let constants = constants
         var (a, b, c, d) = (state[0], state[1], state[2], state[3])
         var (e, f, g, h) = (state[4], state[5], state[6], state[7])
-        for place in 0..<64 {
+        for index in 0..<64 {
             let sum1 = rotated(e, 6) ^ rotated(e, 11) ^ rotated(e, 25)
-            let first = h &+ sum1 &+ (e & f ^ ~e & g) &+ constants[place] &+ schedule[place]
+            let first = h &+ sum1 &+ (e & f ^ ~e & g) &+ constants[index] &+ schedule[index]
             let sum0 = rotated(a, 2) ^ rotated(a, 13) ^ rotated(a, 22)
             let second = sum0 &+ (a & b ^ a & c ^ b & c)
             (h, g, f, e, d, c, b, a) = (g, f, e, d &+ first, c, b, a, first &+ second)
         }
-        for (place, word) in [a, b, c, d, e, f, g, h].enumerated() { state[place] &+= word }
+        for (index, word) in [a, b, c, d, e, f, g, h].enumerated() { state[index] &+= word }
     }
 
     private static func rotated(_ word: UInt32, _ count: UInt32) -> UInt32 { word >> count | word << (32 - count) }

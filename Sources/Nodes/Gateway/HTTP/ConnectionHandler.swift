@@ -5,43 +5,54 @@ internal import NIOCore
 /// Handles one connection: reads a request, answers it in a task on the connection's event loop, writes the answer, and
 /// continues with the next request.
 ///
+/// After an event, `parse` moves input into the current `Exchange`, and `advance` starts its task, closes the
+/// connection or reads on. Pipelined requests stay in the input buffer until the previous answer is written.
+///
 /// Limits are enforced here, right after reading: under overload, refusing a request must cost much less than answering
-/// it. Pipelined requests stay in the input buffer until the previous answer is written, and reading pauses meanwhile.
-/// Every wait for the client has a time limit (`ConnectionHandler+Patience`).
+/// it. Every wait for the client has a time limit.
 final class ConnectionHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    let responder: GatewayResponder
-    private let lane: Lane
-    var tally: GatewayTally { responder.endpoints.tally }
-    var configuration: GatewayConfiguration { responder.configuration }
-    private var connections: OpenConnections { responder.endpoints.connections }
-    private var channel: ObjectIdentifier?
-    private(set) var context: ChannelHandlerContext?
+    /// A connection only moves down this list.
+    private enum State: Comparable {
+        case open
+        /// The gateway shuts down, so the current request is the last.
+        case draining
+        /// The input is invalid or too slow, so nothing more is parsed. The answer to it is the last.
+        case failed
+        /// The last answer is written, and further input is dropped.
+        case closing
+    }
 
+    private let responder: Responder
+    private let loop: GatewayLoop
+    private var channel: ObjectIdentifier?
+    /// Nil once the connection has ended.
+    private var context: ChannelHandlerContext?
+    private var state = State.open
     private var parser: RequestParser
     /// Bytes that are not parsed yet.
-    var input = ByteBuffer()
-    var exchange: Exchange?
+    private var input = ByteBuffer()
+    private var exchange: Exchange?
     /// Whether a task is answering a request. It continues if the connection ends.
-    private var isWorking = false
-    private var isTaking = false
-    private var holdsRead = false
-    /// Whether the client has closed its sending side.
-    private(set) var isInputClosed = false
-    /// Whether the server is shutting down.
-    private(set) var isQuiescing = false
-    /// Whether the input is invalid, so that no further request can be read.
-    private var hasDefect = false
-    /// Whether the last answer is written, so that further input is dropped.
-    var isEnding = false
-    var patience = Patience()
+    private var hasTask = false
+    /// Keeps `parse` from being entered again when it finishes an exchange.
+    private var isParsing = false
+    private var isReadPaused = false
+    /// Whether the client has closed its sending side. Requests in `input` are still answered.
+    private var isInputClosed = false
 
-    init(_ responder: GatewayResponder, on lane: Lane) {
+    /// When the current request, idle time or wait for the client's close began.
+    private var waitingSince = NIODeadline.now()
+    private var lastInput = NIODeadline.now()
+    /// The number of unsent bytes, and since when it has not changed.
+    private var unsent: (bytes: Int, since: NIODeadline) = (0, .now())
+
+    init(_ responder: Responder, on loop: GatewayLoop) {
         self.responder = responder
-        self.lane = lane
+        self.loop = loop
         let configuration = responder.configuration
         parser = RequestParser(
             bytesMax: configuration.headerBytesMax, fieldsMax: configuration.headerFieldsMax,
@@ -51,21 +62,21 @@ final class ConnectionHandler: ChannelDuplexHandler {
     // MARK: The connection
 
     func handlerAdded(context: ChannelHandlerContext) {
-        guard connections.add(context.channel) else { return context.close(promise: nil) }
+        guard responder.connections.add(context.channel) else { return context.close(promise: nil) }
         self.context = context
         channel = ObjectIdentifier(context.channel)
-        lane.add(self)
+        loop.add(self)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
-        lane.remove(self)
+        loop.remove(self)
         abandon()
-        if !isWorking { leave() }
+        if !hasTask { unregister() }
     }
 
-    private func leave() {
-        if let channel { connections.remove(channel) }
+    private func unregister() {
+        if let channel { responder.connections.remove(channel) }
         channel = nil
     }
 
@@ -76,225 +87,313 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// Called when the client has disconnected. Its request is still carried out.
     private func abandon() {
-        guard let exchange else { return }
-        self.exchange = nil
-        if exchange.hasPlace { tally.end() }
+        guard var exchange = exchange.take() else { return }
+        exchange.releaseSlot(in: responder.requests)
         exchange.body.fail(.incomplete)
-        if let stream = exchange.stream { responder.endpoints.streams.close(stream) }
+        exchange.closeStream()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event {
         case let event as ChannelEvent where event == .inputClosed:
             isInputClosed = true
-            if isEnding { return context.close(promise: nil) }
-            guard let exchange else { return settle() }
+            if state == .closing { return context.close(promise: nil) }
+            guard let exchange else { return advance() }
             if !exchange.hasArrived { failBody(.incomplete) }
-            if let stream = exchange.stream { responder.endpoints.streams.close(stream) }
+            exchange.closeStream()
         case is ChannelShouldQuiesceEvent:
-            isQuiescing = true
-            settle()
+            state = max(state, .draining)
+            advance()
         default: context.fireUserInboundEventTriggered(event)
         }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
-    // MARK: Requests
+    // MARK: Reading
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // Read and dropped, as closing with unread bytes resets the connection, and the client may lose the last answer
-        // (RFC 9112 §9.6).
-        guard !isEnding else { return }
+        guard state != .closing else { return }
         var bytes = unwrapInboundIn(data)
-        patience.heard(isBeginning: exchange == nil && !parser.isWithinHead(input))
+        lastInput = .now()
+        if exchange == nil, !parser.isWithinHead(input) { waitingSince = lastInput }
         if input.readableBytes == 0 { input = bytes } else { input.writeBuffer(&bytes) }
-        take()
+        parse()
     }
 
     /// Usually a whole request has arrived by now. If not, its head may be enough for an answer.
     func channelReadComplete(context: ChannelHandlerContext) {
-        settle()
-        lane.goOn()
+        advance()
+        loop.runReadyTasks()
         context.fireChannelReadComplete()
     }
 
     func read(context: ChannelHandlerContext) {
-        holdsRead = input.readableBytes > 0 && !mayTake && !isEnding
-        if !holdsRead { context.read() }
+        isReadPaused = input.readableBytes > 0 && !mayParse && state != .closing
+        if !isReadPaused { context.read() }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         if context.channel.isWritable {
-            take()
-            settle()
+            parse()
+            advance()
         }
         context.fireChannelWritabilityChanged()
     }
 
     /// Whether to parse more input. Not while a complete request waits for its answer, nor while the client does not
     /// read its answers.
-    private var mayTake: Bool {
-        guard !isEnding, !hasDefect, let context else { return false }
+    private var mayParse: Bool {
+        guard state < .failed, let context else { return false }
         guard let exchange else { return context.channel.isWritable }
         return !exchange.hasArrived
     }
 
+    /// Whether a request's head has arrived in part.
+    private var isWithinHead: Bool { exchange == nil && mayParse && parser.isWithinHead(input) }
+
     /// Parses the available input of the current or next request.
-    private func take() {
-        guard !isTaking else { return }
-        isTaking = true
+    private func parse() {
+        guard !isParsing else { return }
+        isParsing = true
         do throws(GatewayError) {
-            while mayTake, let part = try parser.next(&input) { take(part) }
+            while mayParse, let part = try parser.next(&input) { handle(part) }
         } catch {
-            refuse(defect: error)
+            fail(error)
         }
-        isTaking = false
+        isParsing = false
         // Frees the buffer's memory.
         if input.readableBytes == 0 { input = ByteBuffer() }
     }
 
-    private func take(_ part: RequestParser.Part) {
+    private func handle(_ part: RequestParser.Part) {
         switch part {
-        case .head(let head): begin(head)
+        case .head(let head):
+            exchange = Exchange(head, responder)
+            if let error = acquireSlot() { refuse(error) }
         case .body(let part): exchange?.body.append(part.readableBytesView)
         case .end:
-            guard exchange?.isAnswered == false else { return rest() }
+            if case .answered = exchange?.stage ?? .answered { return finishExchange() }
             exchange?.hasArrived = true
             exchange?.body.end()
-            start()
+            startTask()
         }
     }
 
     /// Acts on what was parsed: starts a task, closes the connection or reads on.
-    private func settle() {
-        guard !isTaking else { return }
-        start()
-        guard let context, !isEnding else { return }
-        if exchange == nil, isInputClosed || isQuiescing {
-            if input.readableBytes == 0, !parser.isWithinHead(input) { return end() }
+    private func advance() {
+        guard !isParsing else { return }
+        startTask()
+        guard let context, state != .closing else { return }
+        if exchange == nil, isInputClosed || state == .draining {
+            if input.readableBytes == 0, !parser.isWithinHead(input) { return close() }
             // The client closed the connection within a request.
-            if isInputClosed, isWithinHead { return refuse(defect: .incomplete) }
+            if isInputClosed, isWithinHead { return fail(.incomplete) }
         }
-        guard holdsRead, input.readableBytes == 0 || mayTake else { return }
-        holdsRead = false
+        guard isReadPaused, input.readableBytes == 0 || mayParse else { return }
+        isReadPaused = false
         context.read()
     }
 
     /// Called when a request is read and answered completely.
-    func rest() {
+    private func finishExchange() {
         exchange = nil
-        patience.rested()
-        take()
-        settle()
+        waitingSince = .now()
+        lastInput = waitingSince
+        parse()
+        advance()
     }
 
-    /// Whether a request's head has arrived in part.
-    var isWithinHead: Bool { exchange == nil && mayTake && parser.isWithinHead(input) }
-
-    /// The body's missing bytes, if its length is known.
-    var bodyLeft: Int? { parser.bodyLeft }
-
-    private func begin(_ head: RequestHead) {
-        let placesMax = responder.placesMax(for: head.method, head.target)
-        let hasPlace = tally.begin(limit: placesMax)
-        let length: Int? = if case .known(let length) = head.length { length } else { nil }
-        exchange = Exchange(
-            head, RequestBody(length: length, bytesMax: configuration.bodyBytesMax, room: responder.endpoints.bodies),
-            placesMax: placesMax,
-            hasPlace: hasPlace)
-        if hasPlace { exchange?.waiting = head.request } else { refuse(tooMany) }
+    /// The error to answer with if there are too many requests.
+    private func acquireSlot() -> GatewayError? {
+        exchange?.acquireSlot(in: responder.requests) == false ? .tooManyRequests(responder.requests.limit) : nil
     }
-
-    private var tooMany: GatewayError { .tooManyRequests(configuration.requestsMax) }
 
     /// Answers with an error without starting a task.
-    func refuse(_ error: GatewayError) {
-        exchange?.waiting = nil
+    private func refuse(_ error: GatewayError) {
+        exchange?.stage = .working
         let answer = responder.refusal(error, of: exchange?.fields ?? [:])
         if case .bytes(let bytes) = answer.body { write(answer, bytes) }
     }
 
     /// Answers invalid or incomplete input, after which no further request can be read.
-    func refuse(defect error: GatewayError) {
-        var error = error
-        error.closesConnection = true
-        hasDefect = true
-        guard let exchange else {
-            self.exchange = Exchange(
-                withoutRequest: RequestBody(length: nil, bytesMax: 0, room: responder.endpoints.bodies),
-                fields: parser.fields)
-            return refuse(error)
-        }
+    private func fail(_ error: GatewayError) {
+        state = max(state, .failed)
+        switch exchange?.stage {
+        case nil:
+            exchange = Exchange(invalidAfter: parser.fields, responder)
+            refuse(error)
+        case .waiting, .working: failBody(error)
         // An error response cannot be written inside another answer.
-        guard !exchange.isAnswered, exchange.stream == nil else { return end() }
-        failBody(error)
+        case .streaming, .answered: close()
+        }
     }
 
     private func failBody(_ error: GatewayError) {
         exchange?.body.fail(error)
         exchange?.keepsAlive = false
-        start()
+        startTask()
     }
 
     // MARK: Tasks
 
     /// Starts a task for the request if it does not have one yet.
-    private func start() {
-        guard !isWorking, let request = exchange?.waiting, let context else { return }
-        exchange?.waiting = nil
-        isWorking = true
+    private func startTask() {
+        guard !hasTask, case .waiting(let request) = exchange?.stage, let context else { return }
+        exchange?.stage = .working
+        hasTask = true
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        lane.executor.run { [responder, lane] in await Self.work(on: request, responder, lane, bound) }
+        loop.executor.run { [responder, loop] in await Self.work(on: request, responder, loop, bound) }
     }
 
     private static func work(
-        on request: HTTPRequest, _ responder: GatewayResponder, _ lane: Lane, _ bound: NIOLoopBound<ConnectionHandler>
+        on request: HTTPRequest, _ responder: Responder, _ loop: GatewayLoop, _ bound: NIOLoopBound<ConnectionHandler>
     ) async {
-        let answer = await responder.answer(request, on: lane) { () throws(GatewayError) in try await Self.body(bound) }
+        let answer = await responder.answer(request, on: loop) { () throws(GatewayError) in
+            let body = try await withUnsafeContinuation { bound.value.awaitBody($0) }.get()
+            if let error = bound.value.acquireSlot() { throw error }
+            return body
+        }
         switch answer.body {
         case .bytes(let bytes): bound.value.write(answer, bytes)
-        case .stream(let stream): await write(answer, stream, bound)
+        case .stream(let stream):
+            bound.value.beginStream(answer, stream)
+            // Each `send` completes when the socket has accepted the bytes. So a client that does not read only delays
+            // its own stream, and is eventually disconnected.
+            try? await stream.write { try await bound.value.send($0).get() }
+            bound.value.endStream()
         }
-        bound.value.rested()
+        bound.value.taskEnded()
     }
 
-    /// Called when the task has ended.
-    private func rested() {
-        isWorking = false
-        guard context != nil else { return leave() }
+    private func taskEnded() {
+        hasTask = false
+        guard context != nil else { return unregister() }
         // The next request may have arrived meanwhile.
-        start()
+        startTask()
     }
 
-    /// Waits for the whole body. Fails if the connection has ended.
-    private static func body(_ bound: NIOLoopBound<ConnectionHandler>) async throws(GatewayError) -> [UInt8] {
-        let outcome: Result<[UInt8], GatewayError> = await withUnsafeContinuation { continuation in
-            let handler = bound.value
-            guard let exchange = handler.exchange else { return continuation.resume(returning: .failure(.incomplete)) }
-            if !exchange.hasArrived, exchange.body.failure == nil { handler.awaitBody() }
-            exchange.body.whenWhole { continuation.resume(returning: $0) }
+    /// Frees the request's slot until the body has arrived, so that slow clients do not block others.
+    private func awaitBody(_ waiter: RequestBody.Waiter) {
+        guard let body = exchange?.body else { return waiter.resume(returning: .failure(.incomplete)) }
+        if body.result == nil {
+            // Tells the client to send its body (RFC 9110 §10.1.1).
+            if exchange?.expectsContinue == true {
+                exchange?.expectsContinue = false
+                context?.writeAndFlush(
+                    wrapOutboundOut(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
+            }
+            exchange?.releaseSlot(in: responder.requests)
         }
-        let body = try outcome.get()
-        guard bound.value.takePlace() else { throw bound.value.tooMany }
-        return body
+        body.notify(waiter)
     }
 
-    /// Gives up the request's place until the body has arrived, so that slow clients do not block others.
-    private func awaitBody() {
-        if exchange?.expectsContinue == true { writeContinue() }
-        if exchange?.hasPlace == true { tally.end() }
-        exchange?.hasPlace = false
+    // MARK: Writing
+
+    private func write(_ answer: Answer, _ bytes: [UInt8]) {
+        // The connection may have ended.
+        guard context != nil, let exchange else { return }
+        let isStream = answer.fields[.contentType] == EventStream.fields[.contentType]
+        var buffer = begin(answer, isStream ? .none : .length(bytes.count))
+        if !exchange.isHead { buffer.writeBytes(bytes) }
+        finish(with: buffer)
     }
 
-    private func takePlace() -> Bool {
-        guard let exchange, !exchange.hasPlace else { return true }
-        let hasPlace = tally.begin(limit: exchange.placesMax)
-        self.exchange?.hasPlace = hasPlace
-        return hasPlace
+    /// Encodes the head of the answer. The request then no longer counts towards `requestsMax`.
+    private func begin(_ answer: Answer, _ framing: AnswerHead.Framing) -> ByteBuffer {
+        var buffer = ByteBuffer()
+        guard let exchange else { return buffer }
+        // The unread rest of a body may be too long to skip, or never arrive.
+        let leavesTooMuch =
+            !exchange.hasArrived
+            && (exchange.expectsContinue || parser.bodyLeft ?? .max > responder.configuration.bodyBytesMax)
+        let isLast =
+            state != .open || answer.closesConnection || !exchange.keepsAlive || framing == .untilClose
+            || isInputClosed && input.readableBytes == 0 || leavesTooMuch
+        let head = AnswerHead(
+            status: answer.status, fields: answer.fields, framing: framing, date: responder.date.text,
+            connection: isLast ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)
+        head.write(to: &buffer)
+        self.exchange?.releaseSlot(in: responder.requests)
+        self.exchange?.keepsAlive = !isLast
+        return buffer
+    }
+
+    /// Writes the end of the answer, and closes the connection if it is the last one.
+    private func finish(with buffer: ByteBuffer) {
+        guard let context, let exchange else { return }
+        self.exchange?.stage = .answered
+        // The gateway may have started to shut down while a long answer was written.
+        guard exchange.keepsAlive, state == .open else { return close(after: buffer) }
+        context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
+        if exchange.hasArrived { finishExchange() }
+    }
+
+    /// Writes the last bytes and closes the connection: at once if the client has finished sending, otherwise after a
+    /// short time. Meanwhile it drops what the client sends, as closing with unread bytes resets the connection, and
+    /// the client may lose the last answer (RFC 9112 §9.6).
+    private func close(after buffer: ByteBuffer = ByteBuffer()) {
+        guard let context, state != .closing else { return }
+        state = .closing
+        let isSilent = isInputClosed || input.readableBytes == 0 && exchange?.hasArrived ?? true
+        input = ByteBuffer()
+        waitingSince = .now()
+        let sent = context.eventLoop.makePromise(of: Void.self)
+        let channel = context.channel
+        sent.futureResult.whenComplete { _ in channel.close(mode: isSilent ? .all : .output, promise: nil) }
+        // The promise of an empty write also completes after all earlier writes.
+        context.writeAndFlush(wrapOutboundOut(buffer), promise: sent)
+        // Reading may have been paused.
+        if !isSilent { context.read() }
+    }
+
+    private func beginStream(_ answer: Answer, _ stream: EventStream) {
+        guard let context, let exchange else { return }
+        self.exchange?.stage = .streaming(stream)
+        context.writeAndFlush(wrapOutboundOut(begin(answer, exchange.isHTTP10 ? .untilClose : .chunks)), promise: nil)
+    }
+
+    private func send(_ bytes: [UInt8]) throws -> EventLoopFuture<Void> {
+        guard let context, let exchange, state != .closing else { throw ChannelError.ioOnClosedChannel }
+        return context.writeAndFlush(wrapOutboundOut(exchange.isHTTP10 ? ByteBuffer(bytes: bytes) : .chunk(bytes)))
+    }
+
+    private func endStream() { finish(with: exchange?.isHTTP10 == true ? ByteBuffer() : .lastChunk) }
+
+    // MARK: Time limits
+
+    /// The limit for a request that keeps arriving but never ends.
+    private static let requestMax = TimeAmount.minutes(10)
+    /// How long the client may read the last answer before the connection closes.
+    private static let lingering = TimeAmount.seconds(5)
+
+    /// Closes the connection if a limit is exceeded. The event loop calls it four times a second.
+    func checkTimeouts(at now: NIODeadline) {
+        guard let context else { return }
+        let pauseMax = TimeAmount(responder.configuration.pauseTimeout)
+        let buffered = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        if buffered != unsent.bytes || buffered == 0 { unsent = (buffered, now) }
+        // No error response: the client does not read.
+        guard now - unsent.since <= pauseMax else { return context.close(promise: nil) }
+        let waited = now - waitingSince
+        if state == .closing {
+            if buffered > 0 { waitingSince = now } else if waited > Self.lingering { context.close(promise: nil) }
+        } else if let exchange {
+            if !exchange.hasArrived, now - lastInput > pauseMax || waited > Self.requestMax { fail(.tooSlow("body")) }
+        } else if isWithinHead {
+            if waited > pauseMax { fail(.tooSlow("head")) }
+        } else if waited > TimeAmount(responder.configuration.idleTimeout) {
+            context.close(promise: nil)
+        }
     }
 }
 
 extension GatewayError {
-    static let incomplete = GatewayError.malformed("the request did not arrive whole")
+    fileprivate static let incomplete = malformed("the request did not arrive whole")
+
+    fileprivate static func tooSlow(_ part: String) -> GatewayError {
+        GatewayError(
+            .requestTimeout, "too-slow",
+            "the \(part) of the request has stopped arriving, or takes too long; nothing happened")
+    }
 }

@@ -1,47 +1,108 @@
 internal import HTTPTypes
 
-/// A request that has arrived at least in part, and the state of its answer.
+/// A request that has arrived at least in part, and how far its answer is.
 struct Exchange {
-    let fields: HTTPFields
-    let body: RequestBody
-    let isHead: Bool
-    /// Whether the client uses HTTP/1.0.
-    let isOld: Bool
-    /// Whether the client wants to keep the connection open.
-    var keepsAlive: Bool
-    /// Whether the client waits for `100 Continue` before it sends the body.
-    var expectsContinue: Bool
-    /// The request for the task that will answer it; nil once that has started.
-    var waiting: HTTPRequest?
-    /// The number of concurrent requests up to which this one is accepted.
-    let placesMax: Int
-    /// Whether it counts towards the limit of concurrent requests.
-    var hasPlace: Bool
-    var hasArrived = false
-    var isAnswered = false
-    /// Whether the connection closes after the answer; known once its head is written.
-    var isLast = false
-    /// How the answer's body ends.
-    var framing = AnswerHead.Framing.length(0)
-    /// The key of the event stream that answers the request.
-    var stream: UInt64?
-
-    init(_ head: RequestHead, _ body: RequestBody, placesMax: Int, hasPlace: Bool) {
-        fields = head.fields
-        self.body = body
-        isHead = head.method == .head
-        isOld = head.isOld
-        keepsAlive = head.keepsAlive
-        expectsContinue = head.expectsContinue
-        self.placesMax = placesMax
-        self.hasPlace = hasPlace
+    enum Stage {
+        /// No task has started to answer it.
+        case waiting(HTTPRequest)
+        case working
+        case streaming(EventStream)
+        /// The rest of the body, if any, is read and dropped.
+        case answered
     }
 
-    /// For invalid input: the error response is the connection's last answer.
-    /// - Parameter fields: the fields that could be read.
-    init(withoutRequest body: RequestBody, fields: HTTPFields) {
+    var stage: Stage
+    let fields: HTTPFields
+    let body: RequestBody
+    private(set) var isHead = false
+    private(set) var isHTTP10 = false
+    /// Whether the connection stays open after the answer.
+    var keepsAlive = false
+    /// Whether the client waits for `100 Continue` before it sends the body.
+    var expectsContinue = false
+    /// Whether the request has been read to its end.
+    var hasArrived = false
+    private var isLimited = false
+    private var hasSlot = false
+
+    init(_ head: RequestHead, _ responder: Responder) {
+        stage = .waiting(head.request)
+        fields = head.fields
+        body = RequestBody(head.length, responder)
+        isHead = head.method == .head
+        isHTTP10 = head.isHTTP10
+        keepsAlive = head.keepsAlive
+        expectsContinue = head.expectsContinue
+        isLimited = Responder.isLimited(head.method, head.target)
+    }
+
+    /// For a head that is invalid after these fields. The error response is the connection's last answer.
+    init(invalidAfter fields: HTTPFields, _ responder: Responder) {
+        stage = .working
         self.fields = fields
-        self.body = body
-        (isHead, isOld, keepsAlive, expectsContinue, placesMax, hasPlace) = (false, false, false, false, 0, false)
+        body = RequestBody(.known(0), responder)
+    }
+
+    /// Counts the request towards the limit of concurrent requests, once. False if that is reached.
+    mutating func acquireSlot(in requests: Quota) -> Bool {
+        hasSlot = hasSlot || requests.acquire(isLimited: isLimited)
+        return hasSlot
+    }
+
+    mutating func releaseSlot(in requests: Quota) {
+        if hasSlot { requests.release() }
+        hasSlot = false
+    }
+
+    func closeStream() { if case .streaming(let stream) = stage { stream.close() } }
+}
+
+/// A request's body while it arrives. Used only on its connection's event loop, which completes or fails it.
+final class RequestBody {
+    typealias Waiter = UnsafeContinuation<Result<[UInt8], GatewayError>, Never>
+
+    /// Nil while more is expected.
+    private(set) var result: Result<[UInt8], GatewayError>?
+    private var bytes: [UInt8] = []
+    private var waiter: Waiter?
+    private let bytesMax: Int
+    private let memory: Quota
+
+    fileprivate init(_ length: RequestHead.BodyLength, _ responder: Responder) {
+        bytesMax = responder.configuration.bodyBytesMax
+        memory = responder.arrivingBytes
+        if case .known(let length) = length, length > bytesMax { fail(.bodyTooLarge(bytesMax)) }
+    }
+
+    deinit { memory.release(bytes.count) }
+
+    func append(_ part: some Collection<UInt8>) {
+        guard result == nil else { return }
+        guard bytes.count + part.count <= bytesMax else { return fail(.bodyTooLarge(bytesMax)) }
+        guard memory.acquire(part.count) else {
+            let message =
+                "too many bodies are on their way to this node; nothing happened. Send it again a little later."
+            return fail(.overloaded(message).closingConnection())
+        }
+        bytes += part
+    }
+
+    func end() { finish(.success(bytes)) }
+
+    /// Fails the body, as the rest will not arrive or is not wanted.
+    func fail(_ error: GatewayError) { finish(.failure(error)) }
+
+    /// Resumes `waiter` with the result, at once if there is one.
+    func notify(_ waiter: Waiter) {
+        if let result { waiter.resume(returning: result) } else { self.waiter = waiter }
+    }
+
+    private func finish(_ result: Result<[UInt8], GatewayError>) {
+        guard self.result == nil else { return }
+        self.result = result
+        // From now on, the limit of concurrent requests bounds its memory.
+        memory.release(bytes.count)
+        bytes = []
+        waiter.take()?.resume(returning: result)
     }
 }

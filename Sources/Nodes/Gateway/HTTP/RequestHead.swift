@@ -14,7 +14,7 @@ struct RequestHead {
     private(set) var target: String
     /// Whether the client uses HTTP/1.0, which has no chunked encoding or 100-continue and closes the connection after
     /// the answer by default.
-    private(set) var isOld: Bool
+    private(set) var isHTTP10: Bool
     private(set) var fields = HTTPFields()
     /// Nil if the request names no host.
     private(set) var host: String?
@@ -59,8 +59,8 @@ struct RequestHead {
         guard parts[1].count <= targetBytesMax else { throw .targetTooLong }
         self.method = method
         self.target = target
-        isOld = minor == 0
-        keepsAlive = !isOld
+        isHTTP10 = minor == 0
+        keepsAlive = !isHTTP10
         try readTarget()
     }
 
@@ -72,12 +72,12 @@ struct RequestHead {
                 "the target of the request has a #, which begins what is not sent; write %23 if it belongs to the name")
         }
         if target.utf8.first == UInt8(ascii: "/") || target == "*" && method == .options { return }
-        guard let mark = target.firstRange(of: "://"),
-            ["http", "https"].contains(target[..<mark.lowerBound].lowercased())
+        guard let scheme = target.firstRange(of: "://"),
+            ["http", "https"].contains(target[..<scheme.lowerBound].lowercased())
         else {
             throw .malformed("the target of the request is neither a path, which begins with /, nor a URL")
         }
-        let rest = target[mark.upperBound...]
+        let rest = target[scheme.upperBound...]
         let end = rest.firstIndex { $0 == "/" || $0 == "?" } ?? rest.endIndex
         targetHost = String(rest[..<end])
         target = (rest[end...].first == "/" ? "" : "/") + rest[end...]
@@ -119,10 +119,10 @@ struct RequestHead {
         length = try bodyLength()
         if let words = fields[.connection]?.lowercased() {
             let words = words.split(separator: ",").map(\.trimmed)
-            keepsAlive = !words.contains("close") && (!isOld || words.contains("keep-alive"))
+            keepsAlive = !words.contains("close") && (!isHTTP10 || words.contains("keep-alive"))
         }
         // HTTP/1.0 clients' expectations are ignored (RFC 9110 §10.1.1).
-        guard !isOld, let expectation = fields[.expect] else { return }
+        guard !isHTTP10, let expectation = fields[.expect] else { return }
         guard expectation.lowercased() == "100-continue" else {
             throw GatewayError(
                 .expectationFailed, "expectation-failed", "100-continue is all that can be expected here")
@@ -133,7 +133,7 @@ struct RequestHead {
     /// Requires exactly one valid host (§3.2).
     private func checkHost() throws(GatewayError) {
         guard let host else {
-            guard isOld else { throw .malformed("the request has no Host, which HTTP/1.1 requires") }
+            guard isHTTP10 else { throw .malformed("the request has no Host, which HTTP/1.1 requires") }
             return
         }
         guard host.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && !"/?#@\\\"<>^`{|}".utf8.contains($0) }) else {
@@ -145,7 +145,7 @@ struct RequestHead {
     /// second request in its body (§6.3, §11.2).
     private func bodyLength() throws(GatewayError) -> BodyLength {
         if let codings = fields[.transferEncoding] {
-            guard !isOld else { throw .malformed("HTTP/1.0 has no Transfer-Encoding") }
+            guard !isHTTP10 else { throw .malformed("HTTP/1.0 has no Transfer-Encoding") }
             guard !fields.contains(.contentLength) else {
                 throw .malformed("the request has both Content-Length and Transfer-Encoding, and so no certain end")
             }

@@ -19,7 +19,6 @@ struct RequestParser {
         case sized(Int)
         case chunkSize
         case chunk(Int)
-        case chunkEnd
         case trailers
     }
 
@@ -45,7 +44,7 @@ struct RequestParser {
         switch state {
         case .requestLine, .fields: 0
         case .sized(let left): left
-        case .chunkSize, .chunk, .chunkEnd, .trailers: nil
+        case .chunkSize, .chunk, .trailers: nil
         }
     }
 
@@ -56,74 +55,75 @@ struct RequestParser {
     ///
     /// - Throws: the error to answer with. Nothing can be parsed after it.
     mutating func next(_ input: inout ByteBuffer) throws(GatewayError) -> Part? {
-        while true {
-            switch state {
-            case .requestLine:
-                try checkBeginning(input)
-                guard let line = try line(&input, within: bytesMax + Self.requestLineRest, .targetTooLong) else {
-                    return nil
-                }
-                // Empty lines before a request are ignored (§2.2).
-                guard !line.isEmpty else { continue }
-                (bytesLeft, fieldsLeft) = (bytesMax, fieldsMax)
-                state = .fields(try RequestHead(line: line, targetBytesMax: bytesMax))
-            case .fields(var head):
-                guard let line = try fieldLine(&input) else { return nil }
-                if !line.isEmpty {
-                    // Resets the state first, so that the fields are not copied on every change.
-                    state = .requestLine
-                    defer { state = .fields(head) }
-                    try head.add(line)
-                    continue
-                }
+        switch state {
+        case .requestLine, .fields: return try head(&input).map(Part.head)
+        case .sized(0):
+            state = .requestLine
+            return .end
+        case .sized(let left): return body(&input, left, then: State.sized)
+        case .chunkSize:
+            guard let line = try fieldLine(&input) else { return nil }
+            let size = try Self.chunkSize(line)
+            guard size <= bodyBytesMax else { throw .bodyTooLarge(bodyBytesMax) }
+            // The rest of the line is an extension, which is skipped but counts towards the limit.
+            bytesLeft += min(line.count, Self.sizeDigitsMax)
+            state = size == 0 ? .trailers : .chunk(size)
+            return try next(&input)
+        case .chunk(0):
+            guard let end = input.readBytes(length: 2) else { return nil }
+            guard end == [0x0D, 0x0A] else { throw .malformed("a chunk of the body is longer than it says") }
+            state = .chunkSize
+            return try next(&input)
+        case .chunk(let left): return body(&input, left, then: State.chunk)
+        case .trailers: return try trailers(&input)
+        }
+    }
+
+    private mutating func head(_ input: inout ByteBuffer) throws(GatewayError) -> RequestHead? {
+        while case .requestLine = state {
+            try checkBeginning(input)
+            guard let line = try line(&input, within: bytesMax + Self.requestLineRest, .targetTooLong) else {
+                return nil
+            }
+            // Empty lines before a request are ignored (§2.2).
+            guard !line.isEmpty else { continue }
+            (bytesLeft, fieldsLeft) = (bytesMax, fieldsMax)
+            state = .fields(try RequestHead(line: line, targetBytesMax: bytesMax))
+        }
+        while let line = try fieldLine(&input), case .fields(var head) = state {
+            if line.isEmpty {
                 try head.finish()
-                switch head.length {
-                case .known(let length): state = .sized(length)
-                case .chunked:
-                    bytesLeft = bytesMax
-                    state = .chunkSize
-                }
-                return .head(head)
-            case .sized(0):
-                state = .requestLine
-                return .end
-            case .sized(let left):
-                guard let part = input.readSlice(length: min(left, input.readableBytes)), part.readableBytes > 0 else {
-                    return nil
-                }
-                state = .sized(left - part.readableBytes)
-                return .body(part)
-            case .chunkSize:
-                guard let line = try fieldLine(&input) else { return nil }
-                let size = try Self.chunkSize(line)
-                guard size <= bodyBytesMax else { throw .bodyTooLarge(bodyBytesMax) }
-                // The rest of the line is an extension, which is skipped but counts towards the limit.
-                bytesLeft += min(line.count, Self.sizeDigitsMax)
-                state = size == 0 ? .trailers : .chunk(size)
-            case .chunk(0): state = .chunkEnd
-            case .chunk(let left):
-                guard let part = input.readSlice(length: min(left, input.readableBytes)), part.readableBytes > 0 else {
-                    return nil
-                }
-                state = .chunk(left - part.readableBytes)
-                return .body(part)
-            case .chunkEnd:
-                guard input.readableBytes >= 2 else { return nil }
-                guard input.readBytes(length: 2) == [0x0D, 0x0A] else {
-                    throw .malformed("a chunk of the body is longer than it says")
-                }
-                state = .chunkSize
-            case .trailers:
-                guard let line = try fieldLine(&input) else { return nil }
-                guard line.isEmpty else {
-                    // Trailers are checked but ignored (RFC 9110 §6.5.1).
-                    _ = try RequestHead.field(line)
-                    continue
-                }
+                bytesLeft = bytesMax
+                state = if case .known(let length) = head.length { .sized(length) } else { .chunkSize }
+                return head
+            }
+            // Resets the state first, so that the fields are not copied on every change.
+            state = .requestLine
+            defer { state = .fields(head) }
+            try head.add(line)
+        }
+        return nil
+    }
+
+    /// Takes up to `left` bytes, and goes to the state for the rest.
+    private mutating func body(_ input: inout ByteBuffer, _ left: Int, then rest: (Int) -> State) -> Part? {
+        guard input.readableBytes > 0, let part = input.readSlice(length: min(left, input.readableBytes)) else {
+            return nil
+        }
+        state = rest(left - part.readableBytes)
+        return .body(part)
+    }
+
+    /// Trailers are checked but ignored (RFC 9110 §6.5.1).
+    private mutating func trailers(_ input: inout ByteBuffer) throws(GatewayError) -> Part? {
+        while let line = try fieldLine(&input) {
+            if line.isEmpty {
                 state = .requestLine
                 return .end
             }
+            _ = try RequestHead.field(line)
         }
+        return nil
     }
 
     /// Whether a request's head has arrived in part.
@@ -220,18 +220,7 @@ extension UInt8 {
 }
 
 extension GatewayError {
-    static var targetTooLong: GatewayError {
-        GatewayError(.uriTooLong, "too-long", "the target of the request is too long")
-    }
-
-    static func bodyTooLarge(_ bytesMax: Int) -> GatewayError {
-        var error = GatewayError(.contentTooLarge, "too-large", "the body has more than \(bytesMax) bytes")
-        error.closesConnection = true
-        return error
-    }
-
-    fileprivate static var fieldsTooLarge: GatewayError {
-        GatewayError(
-            .requestHeaderFieldsTooLarge, "too-large", "the header fields of the request are too large, or too many")
-    }
+    static let targetTooLong = GatewayError(.uriTooLong, "too-long", "the target of the request is too long")
+    fileprivate static let fieldsTooLarge = GatewayError(
+        .requestHeaderFieldsTooLarge, "too-large", "the header fields of the request are too large, or too many")
 }

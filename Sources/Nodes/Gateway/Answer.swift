@@ -1,0 +1,139 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastNode
+internal import HoldfastProtocol
+
+/// The response to a request, before it is written to a connection.
+struct Answer: Sendable {
+    enum Body: Sendable {
+        case bytes([UInt8])
+        case stream(EventStream)
+    }
+
+    var status: HTTPResponse.Status
+    var fields: HTTPFields
+    var body = Body.bytes([])
+    /// Whether to close the connection without reading the rest of the request.
+    var closesConnection = false
+}
+
+extension Answer {
+    init(_ status: HTTPResponse.Status = .ok, type: String, _ bytes: [UInt8]) {
+        self.init(status: status, fields: [.contentType: type, .cacheControl: "no-store"], body: .bytes(bytes))
+    }
+
+    /// Traps if `value` cannot be encoded; the values passed here consist of numbers, text and checked JSON.
+    init(_ status: HTTPResponse.Status = .ok, json value: some Encodable) {
+        do throws(JSONError) {
+            self.init(status, type: "application/json", try JSON.encode(value))
+        } catch {
+            preconditionFailure("\(type(of: value)) has no JSON: \(error)")
+        }
+    }
+}
+
+/// An error response.
+struct GatewayError: Error, Sendable {
+    var status: HTTPResponse.Status
+    /// A stable code for programs.
+    var code: String
+    var message: String
+    /// Header fields that belong to the status, such as `Allow` and `Retry-After`.
+    var fields: [HTTPField.Name: String]
+    /// The entity's reason for the rejection, as JSON.
+    var refusal: JSONText?
+    /// The oldest position that a feed can continue from, if the requested one is trimmed.
+    var oldestPosition: String?
+    /// Whether to close the connection without reading the rest of the request.
+    var closesConnection = false
+
+    init(_ status: HTTPResponse.Status, _ code: String, _ message: String, fields: [HTTPField.Name: String] = [:]) {
+        self.status = status
+        self.code = code
+        self.message = message
+        self.fields = fields
+    }
+
+    /// The response to what a handler throws.
+    init(_ error: any Error) {
+        switch error {
+        case let error as GatewayError: self = error
+        case let failure as Failure: self.init(nothingHappened: failure)
+        case let error as FeedError:
+            self.init(nothingHappened: error.failure)
+            oldestPosition = error.oldest?.description
+        default: self.init(nothingHappened: Failure(.unavailable, "\(error)"))
+        }
+    }
+
+    private init(nothingHappened failure: Failure) {
+        let code = ErrorCode(failure.code)?.status
+        self.init(
+            Self.statuses.first { $0.code == code } ?? .serviceUnavailable, failure.code.rawValue, failure.message)
+        guard status == .serviceUnavailable else { return }
+        // The field only allows whole seconds (RFC 9110 §10.2.3).
+        fields[.retryAfter] = "\(max(1, ((failure.retryAfterMilliseconds ?? 0) + 999) / 1_000))"
+    }
+
+    private static let statuses: [HTTPResponse.Status] = [
+        .badRequest, .notFound, .conflict, .gone, .preconditionFailed, .contentTooLarge, .internalServerError,
+    ]
+
+    static func malformed(_ message: String) -> GatewayError { GatewayError(.badRequest, "malformed", message) }
+
+    static func overloaded(_ message: String) -> GatewayError {
+        GatewayError(.serviceUnavailable, Failure.Code.overloaded.rawValue, message, fields: [.retryAfter: "1"])
+    }
+
+    static func tooManyRequests(_ limit: Int) -> GatewayError {
+        .overloaded("the node answers \(limit) requests already; nothing happened. Send it again a little later.")
+    }
+
+    static func bodyTooLarge(_ bytesMax: Int) -> GatewayError {
+        GatewayError(.contentTooLarge, "too-large", "the body has more than \(bytesMax) bytes").closingConnection()
+    }
+
+    static func trimmed(before first: UInt64) -> GatewayError {
+        GatewayError(
+            .gone, "history-trimmed",
+            "the events before revision \(first) are no longer kept on the node that was asked")
+    }
+
+    static let tooManyStreams = overloaded("the node has reached its limit of event streams; try another node")
+    static let unexpectedReply = GatewayError(
+        .internalServerError, "unreadable-reply", "the node's answer has an unexpected type")
+
+    func closingConnection() -> GatewayError {
+        var error = self
+        error.closesConnection = true
+        return error
+    }
+
+    func answer(requestID: String) -> Answer {
+        struct Content: Encodable {
+            var code: String
+            var message: String
+            var requestID: String
+            var refusal: JSONText?
+            var oldestPosition: String?
+        }
+        struct Document: Encodable { var error: Content }
+        let content = Content(
+            code: code, message: message, requestID: requestID, refusal: refusal, oldestPosition: oldestPosition)
+        var answer = Answer(status, json: Document(error: content))
+        for (name, value) in fields { answer.fields[name] = value }
+        answer.closesConnection = closesConnection
+        return answer
+    }
+}
+
+/// A member that is encoded as `null` when it is nil, instead of being left out.
+@propertyWrapper
+package struct ExplicitNull<Value: Encodable & Sendable>: Encodable, Sendable {
+    package var wrappedValue: Value?
+
+    package init(wrappedValue: Value?) { self.wrappedValue = wrappedValue }
+
+    package func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
+}

@@ -1,0 +1,139 @@
+internal import HTTPTypes
+internal import HoldfastProtocol
+internal import Synchronization
+
+/// Sends events as server-sent events (WHATWG HTML, §9.2): first the existing ones, then new ones as they happen.
+///
+/// The node's own replicas announce new events. The stream also looks once a second, for shards without a replica on
+/// this node. A client that does not read only delays its own stream, for which nothing is buffered.
+final class EventStream: Sendable {
+    static let fields: HTTPFields = [
+        .contentType: "text/event-stream", .cacheControl: "no-store", .init("X-Accel-Buffering")!: "no",
+    ]
+    /// How soon a client reconnects.
+    private static let retryMilliseconds = 1_000
+
+    private let request: APIRequest
+    private let events: any StreamedEvents
+    private let key: UInt64
+    private let wakes: AsyncStream<Void>
+
+    /// Whether an `Accept` field asks for a stream.
+    static func isAccepted(by accept: String?) -> Bool {
+        accept?.lowercased().split(separator: ",").contains { range in
+            let parts = range.split(separator: ";").map { $0.filter { $0 != " " && $0 != "\t" } }
+            // A weight of 0 means “not acceptable” (RFC 9110 §12.4.2).
+            return parts.first == "text/event-stream"
+                && !parts.contains { $0.hasPrefix("q=0") && $0.dropFirst(3).allSatisfy { "0.".contains($0) } }
+        } ?? false
+    }
+
+    /// The stream counts towards `streamsMax` until it is closed or deallocated.
+    static func answer(_ request: APIRequest, with events: some StreamedEvents) throws(GatewayError) -> Answer {
+        Answer(
+            status: .ok, fields: fields,
+            body: request.method == .head ? .bytes([]) : .stream(try EventStream(request, events)))
+    }
+
+    private init(_ request: APIRequest, _ events: any StreamedEvents) throws(GatewayError) {
+        guard let opened = request.responder.streams.open() else { throw .tooManyStreams }
+        self.request = request
+        self.events = events
+        (key, wakes) = opened
+    }
+
+    deinit { close() }
+
+    func close() { request.responder.streams.close(key) }
+
+    /// Writes until the stream is closed, the token is revoked or changed, or the events can no longer be read. The
+    /// client then gets the reason when it reconnects.
+    /// - Throws: what `send` throws.
+    func write(_ send: (_ bytes: [UInt8]) async throws -> Void) async throws {
+        let stopWatching = await request.backend.watch(events.watched) { [table = request.responder.streams, key] in
+            table.wake(key)
+        }
+        defer {
+            stopWatching()
+            close()
+        }
+        let interval = Duration.seconds(request.responder.configuration.heartbeatSeconds)
+        var (events, wakes) = (events, wakes.makeAsyncIterator())
+        try await send(Array("retry: \(Self.retryMilliseconds)\n\n".utf8))
+        var written = ContinuousClock.now
+        while let (text, hasMore) = await events.next(), request.isStillAuthorized {
+            // A heartbeat also while there are commits, as a filter may hide all of them.
+            if !text.isEmpty || ContinuousClock.now - written >= interval {
+                try await send(text.isEmpty ? events.heartbeat : text)
+                written = .now
+            }
+            if !hasMore, await wakes.next() == nil { return }
+        }
+    }
+}
+
+/// The events of a stream, which remembers how far it has read.
+protocol StreamedEvents: Sendable {
+    /// The entity or kind whose commits wake the stream.
+    var watched: WatchedEntity { get }
+    /// What to send after a time without events.
+    var heartbeat: [UInt8] { get }
+    /// The next events as text: empty if there are none or they cannot be read now, nil if they never can.
+    mutating func next() async -> (text: [UInt8], hasMore: Bool)?
+}
+
+/// The open event streams: wakes, counts and ends them.
+final class StreamTable: Sendable {
+    private struct State {
+        var streams: [UInt64: AsyncStream<Void>.Continuation] = [:]
+        var next: UInt64 = 1
+        var hasEnded = false
+    }
+
+    private let state = Mutex(State())
+    private let limit: Int
+
+    init(limit: Int) { self.limit = limit }
+
+    var count: Int { state.withLock { $0.streams.count } }
+
+    /// Nil if the limit is reached or the gateway shuts down.
+    func open() -> (key: UInt64, wakes: AsyncStream<Void>)? {
+        // Keeps only the newest wake-up, as each one makes the stream look for all new events.
+        let (wakes, continuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let key: UInt64? = state.withLock { state in
+            guard !state.hasEnded, state.streams.count < limit else { return nil }
+            state.next += 1
+            state.streams[state.next] = continuation
+            return state.next
+        }
+        return key.map { ($0, wakes) }
+    }
+
+    /// Makes the stream look for new events.
+    func wake(_ key: UInt64) {
+        let continuation = state.withLock { $0.streams[key] }
+        continuation?.yield()
+    }
+
+    /// Removes a stream after it has ended.
+    func close(_ key: UInt64) {
+        let continuation = state.withLock { $0.streams.removeValue(forKey: key) }
+        continuation?.finish()
+    }
+
+    /// Wakes all streams, once a second.
+    func tick() {
+        for continuation in state.withLock({ Array($0.streams.values) }) { continuation.yield() }
+    }
+
+    /// Ends all streams and accepts no new ones.
+    func end() {
+        let all = state.withLock { state in
+            state.hasEnded = true
+            defer { state.streams = [:] }
+            return Array(state.streams.values)
+        }
+        for continuation in all { continuation.finish() }
+    }
+}

@@ -1,0 +1,143 @@
+internal import HoldfastNode
+internal import HoldfastProtocol
+internal import NIOCore
+internal import Synchronization
+
+/// One of the gateway's event loops: answers the requests of its own connections, so that they never change threads.
+///
+/// Batches the requests of one turn of the loop to the node, and the node's answers, as each hand-over may have to wake
+/// a thread.
+final class GatewayLoop: Sendable {
+    let executor: LoopExecutor
+    private let loop: any EventLoop
+    private let backend: any GatewayBackend
+    private let timeout: Duration
+    private let isTraced: Bool
+    private static let batchSize = 32
+    private let connections: NIOLoopBoundBox<[ObjectIdentifier: ConnectionHandler]>
+    private let batch = Mutex<[(request: Request, completion: @Sendable (Response) -> Void)]>([])
+
+    init(_ loop: any EventLoop, _ responder: Responder) {
+        self.loop = loop
+        executor = LoopExecutor(loop)
+        backend = responder.backend
+        timeout = responder.configuration.requestTimeout
+        isTraced = responder.configuration.tracer != nil
+        connections = .makeBoxSendingValue([:], eventLoop: loop)
+    }
+
+    // MARK: Connections
+
+    /// Starts to check the connections' time limits, until the loop ends.
+    func startCheckingTimeouts() {
+        _ = loop.scheduleRepeatedTask(initialDelay: Self.checkInterval, delay: Self.checkInterval) { [connections] _ in
+            let now = NIODeadline.now()
+            for connection in connections.value.values { connection.checkTimeouts(at: now) }
+        }
+    }
+
+    private static let checkInterval = TimeAmount.milliseconds(250)
+
+    func add(_ connection: ConnectionHandler) { connections.value[ObjectIdentifier(connection)] = connection }
+    func remove(_ connection: ConnectionHandler) { connections.value[ObjectIdentifier(connection)] = nil }
+
+    // MARK: Requests
+
+    func perform(_ request: Request) async -> Response {
+        // A span belongs to the task that sends the request.
+        guard !isTraced else { return await backend.perform(request, timeout: timeout) }
+        // The unsafe variant, as `completion` is called exactly once.
+        return await withUnsafeContinuation { continuation in
+            let isFirst = batch.withLock { batch in
+                batch.append((request, { continuation.resume(returning: $0) }))
+                return batch.count == 1
+            }
+            // Runs after all input of this turn is read.
+            if isFirst { loop.execute { self.sendBatch() } }
+        }
+    }
+
+    /// Runs tasks that can continue, between two connections' input: under load a turn reads thousands of requests, and
+    /// the first ones should not wait for all of them.
+    func runReadyTasks() {
+        executor.runReady()
+        if batch.withLock({ $0.count >= Self.batchSize }) { sendBatch() }
+    }
+
+    private func sendBatch() {
+        let requests = batch.withLock { exchange(&$0, with: []) }
+        guard !requests.isEmpty else { return }
+        backend.perform(together: requests, timeout: timeout)
+    }
+}
+
+/// The open connections and the tasks that answer their requests. The gateway's threads end after the last of both.
+final class OpenConnections: Sendable {
+    private struct State {
+        var channels: [ObjectIdentifier: any Channel] = [:]
+        var isQuiescing = false
+        var isOver = false
+        var waiter: CheckedContinuation<Void, Never>?
+    }
+
+    private let state = Mutex(State())
+    private static let interval = Duration.milliseconds(10)
+
+    var count: Int { state.withLock { $0.channels.count } }
+
+    /// False if the gateway has ended.
+    func add(_ channel: any Channel) -> Bool {
+        let isQuiescing = state.withLock { state in
+            if !state.isOver { state.channels[ObjectIdentifier(channel)] = channel }
+            return state.isOver ? nil : state.isQuiescing
+        }
+        // The connection was accepted just before the shutdown.
+        if isQuiescing == true { Self.quiesce(channel) }
+        return isQuiescing != nil
+    }
+
+    /// Called when a connection is closed and its last task has ended.
+    func remove(_ channel: ObjectIdentifier) {
+        let waiter: CheckedContinuation<Void, Never>? = state.withLock { state in
+            state.channels[channel] = nil
+            guard state.channels.isEmpty, let waiter = state.waiter else { return nil }
+            (state.waiter, state.isOver) = (nil, true)
+            return waiter
+        }
+        waiter?.resume()
+    }
+
+    /// Closes each connection after its current request.
+    func quiesce() {
+        let channels = state.withLock { state in
+            state.isQuiescing = true
+            return Array(state.channels.values)
+        }
+        for channel in channels { Self.quiesce(channel) }
+    }
+
+    private static func quiesce(_ channel: any Channel) {
+        channel.eventLoop.execute { channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+    }
+
+    /// Waits until all clients have disconnected, for at most `limit`.
+    func waitForLast(within limit: Duration) async {
+        let end = ContinuousClock.now + limit
+        while count > 0, ContinuousClock.now < end {
+            guard (try? await Task.sleep(for: Self.interval)) != nil else { break }
+        }
+        for channel in state.withLock({ Array($0.channels.values) }) { channel.close(promise: nil) }
+    }
+
+    /// Waits until the last task has ended. Call it once; no connections can be added afterwards.
+    func waitForWork() async {
+        await withCheckedContinuation { continuation in
+            let isOver = state.withLock { state in
+                state.isOver = state.channels.isEmpty
+                if !state.isOver { state.waiter = continuation }
+                return state.isOver
+            }
+            if isOver { continuation.resume() }
+        }
+    }
+}

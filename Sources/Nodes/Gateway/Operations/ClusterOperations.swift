@@ -1,0 +1,179 @@
+internal import Foundation
+internal import HTTPTypes
+internal import HoldfastDirectory
+package import HoldfastEntities
+internal import HoldfastJSON
+package import HoldfastNode
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import HoldfastShards
+internal import HoldfastTransport
+
+extension HTTPOperation {
+    /// The cluster's members, shards and format.
+    static let cluster: [HTTPOperation] = [
+        HTTPOperation(
+            .get, "/v1/cluster", id: "cluster", "Show members, shards, owners and lag",
+            role: .read, label: "cluster", responses: .read(overviewSchema, named: "Cluster")
+        ) { Answer(json: try await ClusterOverview.of($0.backend, timeout: $0.timeout)) },
+        HTTPOperation(
+            .post, "/v1/cluster/move", id: "move", "Choose a shard's owner; null lets the cluster choose",
+            role: .operate,
+            body: .required(
+                .record(["shard": .matching(JSONValue.shardPattern)], optional: ["node": .nullable(nodeID)])),
+            handler: moveShard),
+        HTTPOperation(
+            .post, "/v1/cluster/remove", id: "remove", "Drain and remove a node",
+            role: .operate, body: .required(.record(["node": nodeID])), handler: removeNode),
+        HTTPOperation(
+            .post, "/v1/cluster/finalize", id: "finalize", "Let the cluster write this version's formats",
+            role: .operate, handler: finalizeFormat),
+        HTTPOperation(
+            .post, "/v1/cluster/erasures", id: "erasures", "List erasures, for restoring an older backup",
+            role: .operate
+        ) { Answer(json: try await $0.backend.erasures(timeout: $0.timeout)) },
+    ]
+
+    /// The node that answers: its probes, metrics, description and dashboard.
+    static let node: [HTTPOperation] = [
+        HTTPOperation(
+            .get, "/healthz", id: "alive", "Whether the process should keep running",
+            role: nil, label: "health", responses: .read(Health.schema, named: "Health"), handler: liveness),
+        HTTPOperation(
+            .get, "/readyz", id: "ready", "Whether the node should get requests; if not, why",
+            role: nil, label: "readiness",
+            responses: Responses().errors(400).adding(200, "Ready", .reference("Health"))
+                .adding(503, "Not ready", .reference("Health")),
+            handler: readiness),
+        HTTPOperation(
+            .get, "/metrics", id: "metrics", "Metrics for Prometheus",
+            role: .read, label: "metrics", responses: .text("text/plain"), handler: Metric.scrape),
+        HTTPOperation(
+            .get, "/openapi.json", id: "description", "This API in OpenAPI 3.1",
+            role: .read, scope: .entities, label: "description", responses: .read(), handler: describeAPI),
+        HTTPOperation(
+            .get, "/", id: "dashboard", "The dashboard",
+            role: nil, label: "dashboard", responses: .text("text/html"), handler: dashboard),
+    ]
+}
+
+// MARK: The cluster
+
+private let nodeID = JSONValue.integer(in: 0...Int64(UInt32.max))
+private let overviewSchema = JSONValue.record(
+    ["cluster": .text, "coordinator": .count, "settled": .flag, "members": .objects, "shards": .objects],
+    optional: ["heldTimers": .record(["count": .count, "since": .text])])
+
+extension ClusterOverview {
+    /// The cluster's state, with the timers that wait for an operator.
+    package static func of(_ cluster: some ClusterAccess, timeout: Duration) async throws(Failure) -> ClusterOverview {
+        let status = try await cluster.status(timeout: timeout)
+        var overview = ClusterOverview(status)
+        if let held = await cluster.heldTimers(status, timeout: timeout) {
+            overview.heldTimers = HeldTimersLine(count: held.count, since: Timestamp.iso8601(milliseconds: held.oldest))
+        }
+        return overview
+    }
+}
+
+/// Answers before the shard has moved.
+private func moveShard(_ request: APIRequest) async throws -> Answer {
+    struct Body: Codable {
+        var shard: String
+        var node: UInt32?
+    }
+    let body = try await request.body(as: Body.self)
+    guard let shard = ShardID(body.shard) else {
+        throw GatewayError.malformed(
+            "the shard “\(body.shard.prefix(200))” is not written KIND/NUMBER, as in counter/7")
+    }
+    let kinds = try await request.backend.clusterMap(timeout: request.timeout).kinds
+    guard let kind = kinds.first(where: { $0.name == shard.kind }), shard.number < kind.shards else {
+        throw Failure(.unknownKind, "the cluster has no shard “\(shard)”")
+    }
+    let group = GroupID(kind.firstGroup.rawValue + UInt32(shard.number))
+    _ = try await request.backend.change(
+        body.node.map { .move(group: group, node: NodeID($0)) } ?? .unpin(group: group), timeout: request.timeout)
+    request.audit("move a shard", body.shard)
+    return Answer(.accepted, json: body)
+}
+
+/// Answers before the node's shards have moved away.
+private func removeNode(_ request: APIRequest) async throws -> Answer {
+    struct Body: Codable { var node: UInt32 }
+    let body = try await request.body(as: Body.self)
+    _ = try await request.backend.change(.remove(node: NodeID(body.node)), timeout: request.timeout)
+    request.audit("remove a node", "\(body.node)")
+    return Answer(.accepted, json: body)
+}
+
+private func finalizeFormat(_ request: APIRequest) async throws -> Answer {
+    let format = FormatVersion.newest
+    _ = try await request.backend.change(.finalizeFormat(floor: format), timeout: request.timeout)
+    request.audit("finalize the format", "\(format)")
+    return Answer(json: FinalizedFormat(format: format))
+}
+
+/// The format version that the cluster writes from now on, as HTTP and `--json` show it.
+package struct FinalizedFormat: Encodable, Sendable {
+    package var format: UInt32
+
+    package init(format: UInt32) { self.format = format }
+}
+
+// MARK: The node
+
+private struct Health: Encodable {
+    var status: String
+    /// Why the node does not serve, one sentence per reason.
+    var reasons: [String]?
+    /// Problems that need attention although the node serves.
+    var concerns: [String]?
+
+    static let schema = JSONValue.record(
+        ["status": .text], optional: ["reasons": .list(of: .text), "concerns": .list(of: .text)])
+}
+
+/// Does not wait for the node's event loop.
+private func liveness(_ request: APIRequest) -> Answer {
+    if request.backend.isAlive { return Answer(json: Health(status: "alive")) }
+    return Answer(
+        .serviceUnavailable,
+        json: Health(status: "not alive", reasons: ["the node's loop stands still: restart the process"]))
+}
+
+private func readiness(_ request: APIRequest) async -> Answer {
+    var reasons = await request.backend.obstacles()
+    if request.responder.accepting.isShort { reasons.append(AcceptWatch.obstacle) }
+    let health = Health(
+        status: reasons.isEmpty ? "ready" : "not ready", reasons: reasons, concerns: await request.backend.concerns())
+    return Answer(reasons.isEmpty ? .ok : .serviceUnavailable, json: health)
+}
+
+private func describeAPI(_ request: APIRequest) async -> Answer {
+    let kinds = await request.backend.runningKinds().filter {
+        !StableName.isReserved($0.name) && request.limits.allows(kind: $0.name)
+    }
+    return Answer(type: "application/json", APIDescription(kinds: kinds).json.serialized())
+}
+
+/// The page has no data and no external resources. It asks the user for a token.
+private func dashboard(_ request: APIRequest) -> Answer {
+    var answer = Answer(type: "text/html; charset=utf-8", PackageResources.dashboard_html)
+    answer.fields[.contentSecurityPolicy] = dashboardPolicy
+    answer.fields[.referrerPolicy] = "no-referrer"
+    return answer
+}
+
+/// Allows only the page's own script and style, by their hashes (Content Security Policy Level 3, §2.3.1).
+private let dashboardPolicy =
+    "default-src 'none'; script-src \(hash(of: "script")); style-src \(hash(of: "style")); connect-src 'self'; "
+    + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+private func hash(of element: String) -> String {
+    let page = String(decoding: PackageResources.dashboard_html, as: UTF8.self)
+    let content =
+        page.components(separatedBy: "<\(element)>").dropFirst().first?.components(separatedBy: "</\(element)>")
+        .first ?? ""
+    return "'sha256-\(Data(SHA256.hash(content.utf8)).base64EncodedString())'"
+}

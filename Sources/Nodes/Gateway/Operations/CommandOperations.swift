@@ -1,0 +1,169 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastNode
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+extension HTTPOperation {
+    /// The commands and queries that a kind's code defines.
+    static let commands: [HTTPOperation] = [
+        HTTPOperation(
+            .post, "/v1/entities/{kind}/{id}/{command}", id: "{kind}-{command}", "Send “{command}” to one {kind}",
+            role: .write, scope: .command, label: "command", parameters: [.idempotencyKey, .ifMatch],
+            body: .required("{payload}"), responses: commandResponses, isLimitedByShard: true, handler: command),
+        HTTPOperation(
+            .get, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}-get",
+            "Ask one {kind} for “{query}”, with members as parameters",
+            role: .read, scope: .entities, label: "command", parameters: [.consistency, .members],
+            responses: queryResponses, isLimitedByShard: true, handler: queryFromURL),
+        HTTPOperation(
+            .post, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}", "Ask one {kind} for “{query}”, with JSON",
+            role: .read, scope: .entities, label: "command", parameters: [.consistency],
+            body: .optional("{payload}"), responses: queryResponses, isLimitedByShard: true, handler: queryFromBody),
+    ]
+}
+
+// MARK: Commands
+
+extension Parameter {
+    fileprivate static let idempotencyKey = Parameter(
+        "Idempotency-Key", in: .header,
+        "The command takes effect once under this key, and every retry gets the first answer.",
+        ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
+    fileprivate static let ifMatch = Parameter(
+        "If-Match", in: .header, "Nothing happens unless the entity is at this revision: the ETag of its state.",
+        .matching(#"("[0-9]{1,19}"|\*)"#))
+}
+
+private let receipt = JSONValue.record(["shard": .text, "index": .count, "term": .count, "revision": .count])
+private let commandResponses = Responses.common.errors(413, 415)
+    .adding(200, "Durable on a majority of the shard's replicas", .record(["reply": "{reply}", "receipt": receipt]))
+    .adding(409, "The key was used for another command")
+    .adding(412, "The entity's revision does not fit If-Match or If-None-Match")
+    .adding(422, "The entity refused", .error(["refusal": "{refusal}"]))
+    .adding(500, "The entity's code made something that cannot be stored")
+    .adding(504, "It may have happened: retry under the same key to find out")
+
+private func command(_ request: APIRequest) async throws -> Answer {
+    let target = request.target
+    try EntityID.validate(target.id)
+    let key = try idempotencyKey(request.fields)
+    let revision = try expectedRevision(request.fields)
+    let command = EntityCommand(
+        kind: target.kind, entity: target.id, name: target.name, payload: try await request.body(), request: key,
+        expectedRevision: revision, caller: request.caller?.name)
+    switch CommandResponse(await request.loop.perform(.command(command)), kind: target.kind) {
+    case .replied(let receipt): return Answer(type: "application/json", json(of: receipt))
+    case .refused(let json, let message):
+        var error = GatewayError(.unprocessableContent, "refused", message)
+        error.refusal = JSONText(checked: json)
+        throw error
+    case .notCommitted(let failure):
+        // Without the kind's code, this node cannot tell a query from a command.
+        guard failure.code == .unknownCommand, await !request.responder.kinds.names(of: target.kind).isRunning else {
+            throw failure
+        }
+        do { return try await queryFromBody(request) } catch let error as Failure where error.code == .unknownQuery {
+            throw failure
+        }
+    case .outcomeUnknown(let failure):
+        let advice = " (It came without an Idempotency-Key, so a retry would be a new command: read the entity first.)"
+        throw GatewayError(.gatewayTimeout, "outcome-unknown", failure.message + (key == nil ? advice : ""))
+    }
+}
+
+private func idempotencyKey(_ fields: HTTPFields) throws(Failure) -> RequestID? {
+    guard let text = fields[.idempotencyKey] else { return nil }
+    guard text.isVisibleASCII else {
+        throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters")
+    }
+    return try RequestID(key: text)
+}
+
+/// The revision in an `If-Match` field, as the ETag of a state gives it; nil if any is accepted.
+private func expectedRevision(_ fields: HTTPFields) throws(GatewayError) -> UInt64? {
+    if let field = fields[.ifNoneMatch] {
+        guard field == "*", fields[.ifMatch] == nil else {
+            throw .malformed(
+                "a command takes only If-None-Match: *, without If-Match; it then requires an entity without events")
+        }
+        return 0
+    }
+    guard let field = fields[.ifMatch], field != "*" else { return nil }
+    let tag = field.utf8
+    guard tag.count > 2, tag.first == UInt8(ascii: "\""), tag.last == UInt8(ascii: "\""),
+        let revision = UInt64(decimal: String(field.dropFirst().dropLast()))
+    else {
+        throw .malformed(
+            "If-Match takes one revision in double quotes, as the ETag of the entity's state has it: \"15\"")
+    }
+    return revision
+}
+
+/// Written by hand for speed, as every command is answered with it.
+private func json(of receipt: Receipt<[UInt8]>) -> [UInt8] {
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(128 + receipt.reply.count)
+    bytes += #"{"reply":"#.utf8
+    bytes += receipt.reply
+    // A kind's name needs no escaping.
+    bytes +=
+        #","receipt":{"shard":"\#(receipt.shard)","index":\#(receipt.index.rawValue),"term":\#(receipt.term.rawValue),"#
+        .utf8
+    bytes += #""revision":\#(receipt.revision)}}"#.utf8
+    return bytes
+}
+
+// MARK: Queries
+
+extension Parameter {
+    fileprivate static let members = Parameter(
+        "members", in: .restOfQuery, "The query's members by name, each read as its type.",
+        ["type": "object", "additionalProperties": .text])
+}
+
+private let queryResponses = Responses.read(.record(["reply": "{reply}", "revision": .count])).errors(413, 415)
+
+/// Begins a payload whose members are texts from a URL.
+private let urlPayloadPrefix = UInt8(ascii: "?")
+
+private func queryFromURL(_ request: APIRequest) async throws -> Answer {
+    let items = request.target.query.filter { $0.name != Parameter.consistency.name }
+    guard items.count <= JSON.textsMax else {
+        throw GatewayError.malformed("a URL may have \(JSON.textsMax) members of a query; send more by POST")
+    }
+    // Duplicate names were already refused.
+    let members = JSONValue.object(JSONObject(items.map { ($0.name, .string($0.value)) }))
+    do {
+        return Answer(
+            json: try await request.query(request.target.name, payload: [urlPayloadPrefix] + members.serialized()))
+    } catch let failure as Failure where failure.code == .malformed {
+        throw GatewayError.malformed(failure.message + " (By POST, any member can be given in a JSON body.)")
+    }
+}
+
+private func queryFromBody(_ request: APIRequest) async throws -> Answer {
+    let body = try await request.body()
+    guard body.first != urlPayloadPrefix else { throw GatewayError.malformed("the body is not JSON") }
+    return Answer(json: try await request.query(request.target.name, payload: body))
+}
+
+struct QueryDocument: Encodable {
+    var reply: JSONText
+    var revision: UInt64
+}
+
+extension APIRequest {
+    /// Asks the entity in the path.
+    func query(_ name: String, payload: [UInt8]) async throws -> QueryDocument {
+        let query = EntityQuery(
+            kind: target.kind, entity: target.id, name: name, payload: payload, consistency: try consistency())
+        switch await loop.perform(.query(query)) {
+        case .answered(let answered):
+            return QueryDocument(reply: JSONText(checked: answered.value), revision: answered.revision)
+        case .failed(let failed): throw failed.failure
+        case .committed, .refused, .document: throw GatewayError.unexpectedReply
+        }
+    }
+}

@@ -1,0 +1,161 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+package import HoldfastJSON
+internal import HoldfastNode
+internal import HoldfastPrimitives
+package import HoldfastProtocol
+
+extension HTTPOperation {
+    /// One entity's events.
+    static let events: [HTTPOperation] = [
+        HTTPOperation(
+            .get, "/v1/entities/{kind}/{id}/events", id: "{kind}-events",
+            "List an entity's events, oldest first; follow them with `Accept: text/event-stream`",
+            role: .read, scope: .entities, label: "events", parameters: [.consistency, .after, .limit],
+            responses: .read(.record(["events": .list(of: eventSchema), "more": .flag])), handler: listEvents)
+    ]
+}
+
+extension Parameter {
+    fileprivate static let after = Parameter("after", "Only events with a higher revision.", .revision)
+}
+
+private let eventSchema = JSONValue.record(
+    ["revision": .count, "data": "{event}", "index": .count, "term": .count, "recordedAt": .text],
+    optional: ["type": .text, "requestID": .text, "caller": .text])
+
+private func listEvents(_ request: APIRequest) async throws -> Answer {
+    struct Page: Encodable {
+        var events: [EventDocument]
+        var more: Bool
+    }
+    let isStream = EventStream.isAccepted(by: request.fields[.accept])
+    var after = try request.number(.after) ?? 0
+    if isStream, let last = request.fields[.lastEventID], !last.isEmpty {
+        guard let revision = UInt64(decimal: last) else {
+            throw GatewayError.malformed("the Last-Event-ID is not the number of a revision")
+        }
+        after = revision
+    }
+    let page = try await request.events(after: after, from: .zero, limit: request.limit(), request.consistency())
+    if page.events.isEmpty, after > 0 {
+        try await request.backend.checkRevision(
+            after, of: request.target.kind, request.target.id, timeout: request.timeout)
+    }
+    if isStream {
+        return try EventStream.answer(request, with: EntityEvents(request: request, first: page, revision: after))
+    }
+    return Answer(json: Page(events: page.events.flatMap(EventDocument.documents), more: !page.isLast))
+}
+
+extension APIRequest {
+    /// A page of the events of the entity in the path.
+    /// - Throws: 410 if the event after that revision is trimmed.
+    func events(after: UInt64, from: LogIndex, limit: Int, _ consistency: ReadConsistency) async throws -> EventPage {
+        let history = EntityHistory(
+            kind: target.kind, entity: target.id, after: after, from: from, limit: UInt32(limit),
+            consistency: consistency)
+        let response = await backend.perform(.history(history), timeout: timeout)
+        if case .failed(let failed) = response { throw failed.failure }
+        guard case .document(let body) = response, let page = try? JSON.decode(EventPage.self, from: body) else {
+            throw GatewayError.unexpectedReply
+        }
+        if let next = page.events.first(where: { $0.revision > after }), next.revision - after > 1 {
+            throw GatewayError.trimmed(before: next.revision)
+        }
+        return page
+    }
+}
+
+/// A stream of one entity's events. Each event's id is its revision, so a client can resume after any of them with
+/// `Last-Event-ID`.
+private struct EntityEvents: StreamedEvents {
+    let request: APIRequest
+    /// The first page, read before the stream began.
+    var first: EventPage?
+    var revision: UInt64
+    var from = LogIndex.zero
+
+    var watched: WatchedEntity { WatchedEntity(kind: request.target.kind, entity: request.target.id) }
+    var heartbeat: [UInt8] { Array(":\n\n".utf8) }
+
+    mutating func next() async -> (text: [UInt8], hasMore: Bool)? {
+        // More events may have been committed since the first page.
+        if let first = first.take() { return (text(of: first), true) }
+        do {
+            let page = try await request.events(after: revision, from: from, limit: 256, .local)
+            return (text(of: page), !page.isLast && !page.events.isEmpty)
+        } catch {
+            // Erased or trimmed events do not come back, and the client must learn this.
+            return GatewayError(error).status == .gone ? nil : ([], false)
+        }
+    }
+
+    private mutating func text(of page: EventPage) -> [UInt8] {
+        var text: [UInt8] = []
+        for event in page.events where event.revision > revision {
+            let documents = EventDocument.documents(of: event)
+            for (part, document) in documents.enumerated() {
+                // Only the last part has an id, so a client that reconnects between the parts gets all of them again.
+                if part == documents.count - 1 { text += "id: \(event.revision)\n".utf8 }
+                text += "data: ".utf8
+                // Must be a single line. It is, as the JSON is compact and control characters are escaped.
+                text += (try? JSON.encode(document)) ?? []
+                text += [0x0A, 0x0A]
+            }
+            revision = event.revision
+            from = event.index
+        }
+        if page.isLast { from = max(from, page.through) }
+        return text
+    }
+}
+
+/// An event as HTTP and `--json` show it.
+package struct EventDocument: Encodable, Sendable {
+    /// Its position in a node's journal; only for events read from a journal.
+    package var position: Int64?
+    package var shard: String?
+    /// Absent if one entity's events were requested.
+    package var kind: String?
+    package var entity: String?
+    package var revision: UInt64
+    /// The event's name, which is the only key of its object; absent if it has another form.
+    package var type: String?
+    package var data: JSONText
+    package var index: UInt64
+    package var term: UInt64
+    /// The id that the client sent.
+    package var requestID: String?
+    /// Who sent the command (`Context.caller`); absent if the node requires no authentication.
+    package var caller: String?
+    /// ISO 8601, by the clock of the shard's owner.
+    package var recordedAt: String
+
+    package init(
+        revision: UInt64, type: String?, data: JSONText, index: UInt64, term: UInt64, requestID: String?,
+        recordedAt: String
+    ) {
+        self.revision = revision
+        self.type = type
+        self.data = data
+        self.index = index
+        self.term = term
+        self.requestID = requestID
+        self.recordedAt = recordedAt
+    }
+
+    /// An event as the cluster's code has it today: one as a rule, several if it was split, none if it was dropped.
+    package static func documents(of event: EntityEvent) -> [EventDocument] {
+        (event.today ?? [event.event]).map { EventDocument(event, $0) }
+    }
+
+    private init(_ event: EntityEvent, _ text: JSONText) {
+        let named = text.onlyMember
+        self.init(
+            revision: event.revision, type: named?.key, data: named?.value ?? text, index: event.index.rawValue,
+            term: event.term.rawValue,
+            requestID: event.requestID, recordedAt: Timestamp.iso8601(milliseconds: event.recordedAt))
+        caller = event.caller
+    }
+}

@@ -1,0 +1,340 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+internal import HoldfastJSON
+package import HoldfastNode
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+extension HTTPOperation {
+    /// The events of all entities of a kind, and the consumers and read models that follow them.
+    static let feeds: [HTTPOperation] = [
+        HTTPOperation(
+            .get, "/v1/events/{kind}", id: "{kind}-feed-get",
+            "List a kind's events; follow them with `Accept: text/event-stream`",
+            role: .read, scope: .entities, label: "feed", parameters: [.after, .limit, .type], responses: feedResponses
+        ) { try await feed(FeedQuery(url: $0), $0) },
+        HTTPOperation(
+            .post, "/v1/events/{kind}", id: "{kind}-feed", "The same, for positions too long for a URL",
+            role: .read, scope: .entities, label: "feed", body: .optional(FeedQuery.schema), responses: feedResponses,
+            allowsForeignPages: true
+        ) { try await feed(FeedQuery(body: $0.body()), $0) },
+        HTTPOperation(
+            .get, "/v1/consumers", id: "consumers", "List consumers, their positions and lag",
+            role: .read, scope: .entities, label: "cluster",
+            responses: .read(.record(["consumers": .list(of: consumerSchema)]), named: "Consumers"), handler: consumers),
+        HTTPOperation(
+            .get, "/v1/projections", id: "projections", "List this node's read models and their lag",
+            role: .read, label: "cluster",
+            responses: .read(.record(["projections": .list(of: readModelSchema)]), named: "Projections"),
+            handler: readModels),
+    ]
+}
+
+// MARK: Feeds
+
+extension Parameter {
+    fileprivate static let after = Parameter("after", "A position, or now.")
+    fileprivate static let type = Parameter("type", "Names of events, separated by commas.")
+}
+
+private let eventSchema = JSONValue.record(
+    ["id": .text, "revision": .count, "data": "{event}", "shard": .text, "index": .count, "recordedAt": .text],
+    optional: ["type": .text, "requestID": .text, "caller": .text])
+private let feedResponses = Responses.read(
+    .record(["events": .list(of: eventSchema), "position": .text, "more": .flag]), "Events, and the position after them"
+)
+.errors(413, 415).adding(409, "The position is of another cluster or kind, or from before a restore")
+
+private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Answer {
+    guard query.types.count <= EventSelection.typesMax else {
+        throw GatewayError.malformed("at most \(EventSelection.typesMax) types can be named")
+    }
+    let isStream = EventStream.isAccepted(by: request.fields[.accept])
+    var after = query.after
+    if isStream, let last = request.fields[.lastEventID], !last.isEmpty { after = last }
+    let questions = try await request.questions(about: request.target.kind)
+    let start: FeedStart = try after.map { $0 == "now" ? .now : .after(try FeedPosition($0)) } ?? .oldest
+    let batch = try await questions.feed(start, types: query.types, limit: query.limit, isFresh: true)
+        .limited(to: request.limits)
+    guard isStream else { return Answer(type: "application/json", batch.json(of: request.target.kind)) }
+    return try EventStream.answer(
+        request,
+        with: KindEvents(
+            questions: questions, types: query.types, limits: request.limits, first: batch, position: batch.position,
+            hasMore: batch.hasMore))
+}
+
+private struct FeedQuery {
+    var after: String?
+    var limit = Parameter.pageSize
+    var types: [String] = []
+
+    static let schema: JSONValue = [
+        "type": "object", "additionalProperties": false,
+        "properties": [
+            "after": .nullable(.text), "limit": .nullable(Parameter.limit.schema),
+            "type": ["type": ["string", "array", "null"], "items": .text],
+        ],
+    ]
+
+    init(url request: APIRequest) throws(GatewayError) {
+        after = request.text(.after)
+        limit = try request.limit()
+        types = request.text(.type)?.split(separator: ",").map(String.init) ?? []
+    }
+
+    init(body: [UInt8]) throws(GatewayError) {
+        guard !body.isEmpty else { return }
+        let value: JSONValue
+        do throws(JSONError) { value = try JSONValue.parse(body) } catch {
+            throw .malformed("the body is not JSON: \(error)")
+        }
+        guard let members = value.object?.members else {
+            throw .malformed("the body must be an object with after, limit, type")
+        }
+        for member in members {
+            switch (member.key, member.value) {
+            case ("after", .null), ("limit", .null), ("type", .null): break
+            case ("after", .string(let text)): after = text
+            case ("after", _): throw .malformed("after must be a position, as text")
+            case ("limit", let value):
+                // Accepts whole numbers written as 100.0 or 1e2.
+                guard let number = value.double.flatMap({ Int(exactly: $0) }),
+                    (1...Parameter.pageSizeMax).contains(number)
+                else { throw .malformed("limit must be a whole number from 1 to \(Parameter.pageSizeMax)") }
+                limit = number
+            case ("type", .string(let type)): types = [type]
+            case ("type", .array(let list)) where list.allSatisfy({ $0.string != nil }):
+                types = list.compactMap(\.string)
+            case ("type", _): throw .malformed("type must be the name of an event, or an array of names")
+            default: throw .malformed("the member \(member.key) is not known; there is after, limit, type")
+            }
+        }
+    }
+}
+
+extension FeedBatch {
+    /// Without the events that the token does not allow. The position is after them as well.
+    fileprivate func limited(to limits: AccessLimits) -> FeedBatch {
+        guard limits.prefixes != nil else { return self }
+        var batch = self
+        batch.events.removeAll { !limits.allows($0.event.entity) }
+        return batch
+    }
+
+    /// `{"events":[…],"position":"…","more":false}`, with the position to continue from.
+    fileprivate func json(of kind: String) -> [UInt8] {
+        var text = Array(#"{"events":["#.utf8)
+        for (offset, item) in events.enumerated() {
+            if offset > 0 { text.append(UInt8(ascii: ",")) }
+            text += FeedEventDocument(item, kind: kind).json
+        }
+        // Positions need no escaping.
+        text += #"],"position":"\#(position)","more":\#(hasMore)}"#.utf8
+        return text
+    }
+}
+
+/// A stream of a kind's events. The last event of each batch has the position after the batch as its id.
+private struct KindEvents: StreamedEvents {
+    let questions: KindQuestions
+    let types: [String]
+    let limits: AccessLimits
+    /// The first batch, read before the stream began.
+    var first: FeedBatch?
+    var position: FeedPosition
+    /// Whether more events followed the last batch.
+    var hasMore: Bool
+    /// The last position that the client received.
+    var last: FeedPosition?
+
+    /// Collects events for this long, as otherwise every commit would query all shards of the kind, for each client.
+    private static let gatheringTime = Duration.milliseconds(8)
+
+    var watched: WatchedEntity { WatchedEntity(kind: questions.kind, entity: []) }
+
+    /// Sends the position if it has moved past filtered events, so that a client that reconnects does not scan them
+    /// again.
+    var heartbeat: [UInt8] { last == position ? Array(":\n\n".utf8) : positionOnly }
+
+    private var positionOnly: [UInt8] { Array("id: \(position)\n\n".utf8) }
+
+    mutating func next() async -> (text: [UInt8], hasMore: Bool)? {
+        // The position lets a client resume if it disconnects before the first event.
+        if let first = first.take() { return (first.events.isEmpty ? positionOnly : text(of: first), true) }
+        if !hasMore, (try? await Task.sleep(for: Self.gatheringTime)) == nil { return nil }
+        do throws(FeedError) {
+            let batch = try await questions.feed(
+                .after(position), types: types, limit: Parameter.pageSizeMax, isFresh: false
+            ).limited(to: limits)
+            (position, hasMore) = (batch.position, batch.hasMore)
+            return (text(of: batch), batch.hasMore)
+        } catch {
+            return [.positionGone, .positionOfAnotherHistory].contains(error.failure.code) ? nil : ([], false)
+        }
+    }
+
+    private mutating func text(of batch: FeedBatch) -> [UInt8] {
+        var text: [UInt8] = []
+        for (offset, item) in batch.events.enumerated() {
+            if offset == batch.events.count - 1 {
+                text += "id: \(position)\n".utf8
+                last = position
+            }
+            text += "data: ".utf8
+            text += FeedEventDocument(item, kind: questions.kind).json
+            text += [0x0A, 0x0A]
+        }
+        return text
+    }
+}
+
+/// An event in a kind's feed, as HTTP and the command line show it.
+package struct FeedEventDocument {
+    /// Absent for an erasure.
+    package var id: String?
+    package var revision: UInt64
+    /// The event's name, which is the only key of its object; absent if it has another form.
+    package var type: String?
+    var data: JSONText
+    var shard: String
+    var index: UInt64
+    /// ISO 8601, by the clock of the shard's owner.
+    package var recordedAt: String
+    var requestID: String?
+    /// Who sent the command (`Context.caller`); absent if the node requires no authentication.
+    var caller: String?
+    /// The position after the event; only for the last event of a batch, on the command line.
+    package var position: String?
+
+    package init(_ item: FeedItem, kind: String) {
+        let event = item.event
+        id = event.entity.isEmpty ? nil : String(decoding: event.entity, as: UTF8.self)
+        revision = event.revision
+        shard = "\(kind)/\(item.shard)"
+        index = event.place.index.rawValue
+        recordedAt = Timestamp.iso8601(milliseconds: event.recordedAt.milliseconds)
+        requestID = event.requestKey.map { String(decoding: $0, as: UTF8.self) }
+        caller = event.caller
+        let whole = JSONText(checked: event.event)
+        (type, data) = whole.onlyMember.map { ($0.key, $0.value) } ?? (nil, whole)
+    }
+
+    /// Written by hand, as `Codable` is several times slower and a page has a thousand events.
+    package var json: [UInt8] {
+        JSON.object { json in
+            if let id { json.member("id", id) }
+            json.member("revision", revision)
+            if let type { json.member("type", type) }
+            json.member("data", data)
+            json.member("shard", shard)
+            json.member("index", index)
+            json.member("recordedAt", recordedAt)
+            if let requestID { json.member("requestID", requestID) }
+            if let caller { json.member("caller", caller) }
+            if let position { json.member("position", position) }
+        }
+    }
+
+    /// The event's payload as JSON.
+    package var dataText: String { data.description }
+}
+
+// MARK: Consumers
+
+private let consumerSchema = JSONValue.record([
+    "name": .text, "kind": .text, "position": .nullable(.text), "behind": .nullable(.count),
+    "acknowledgedAt": .nullable(.text), "reader": .nullable(.text),
+])
+
+private func consumers(_ request: APIRequest) async throws -> Answer {
+    let all = try await request.backend.consumers(timeout: request.timeout).list()
+    return Answer(json: ["consumers": all.filter { request.limits.allows(kind: $0.feed) }.map(ConsumerDocument.init)])
+}
+
+/// A consumer, as HTTP and the command line show it.
+package struct ConsumerDocument: Encodable, Sendable {
+    package var name: String
+    /// The kind whose events it reads.
+    package var kind: String
+    /// The position after the last acknowledged event; null if there is none.
+    @ExplicitNull package var position: String?
+    /// How many log entries it is behind, over all shards; null if its position belongs to another history.
+    @ExplicitNull package var behind: UInt64?
+    /// ISO 8601; null if it never acknowledged anything.
+    @ExplicitNull package var acknowledgedAt: String?
+    /// The process that holds the name or held it last.
+    @ExplicitNull package var reader: String?
+
+    package init(_ consumer: ListedConsumer) {
+        (name, kind) = (consumer.name, consumer.feed)
+        (behind, reader) = (consumer.behind, consumer.reader)
+        position = consumer.position.map { "\($0)" }
+        acknowledgedAt = consumer.acknowledgedAt.map { Timestamp.iso8601(milliseconds: $0.milliseconds) }
+    }
+}
+
+// MARK: Read models
+
+private let readModelSchema = JSONValue.record(
+    ["name": .text, "path": .text, "state": .text, "isRebuilding": .flag, "stopped": .objects],
+    optional: ["version": .count, "behind": .count, "problem": .text])
+
+private func readModels(_ request: APIRequest) async throws -> Answer {
+    let models = try await request.responder.configuration.readModels?.standings() ?? []
+    return Answer(json: [
+        "projections": try await ReadModelDocument.list(models, of: request.backend, timeout: request.timeout)
+    ])
+}
+
+/// A read model, as HTTP and the command line show it.
+package struct ReadModelDocument: Encodable, Sendable {
+    package var name: String
+    /// The file or the schema that contains it.
+    package var path: String
+    package var version: Int?
+    /// How many log entries it is behind, over all shards; nil if its tables do not exist yet or belong to another
+    /// history.
+    package var behind: UInt64?
+    package var isRebuilding: Bool
+    package var stopped: [ReadModelStanding.Stop]
+    package var problem: String?
+    /// The same in words.
+    package var state: String
+
+    /// Compares these read models with the newest events of a cluster.
+    package static func list(
+        _ models: [ReadModelStanding], of cluster: any ClusterAccess, timeout: Duration
+    ) async throws -> [ReadModelDocument] {
+        var ends: [String: FeedPosition] = [:]
+        for kind in Set(models.flatMap(\.positions.keys)).sorted() {
+            ends[kind] = try await cluster.questions(about: kind, timeout: timeout).feed(.now, limit: 0, isFresh: true)
+                .position
+        }
+        return models.map { ReadModelDocument($0, ends: ends) }
+    }
+
+    private init(_ model: ReadModelStanding, ends: [String: FeedPosition]) {
+        (name, path, version) = (model.name, model.path, model.version)
+        (isRebuilding, stopped, problem) = (model.isRebuilding, model.stops, model.problem)
+        behind = 0
+        for (kind, position) in model.positions {
+            guard let position, let end = ends[kind], position.isOfHistory(of: end) else {
+                behind = nil
+                break
+            }
+            behind = behind.map { $0 &+ position.entries(to: end) }
+        }
+        state = Self.state(of: model, hasHistory: behind != nil)
+    }
+
+    private static func state(of model: ReadModelStanding, hasHistory: Bool) -> String {
+        if let problem = model.problem { return "cannot be read: \(problem)" }
+        if model.isRebuilding { return "is being rebuilt" }
+        if let stop = model.stops.first {
+            return "waits at \(stop.kind)/\(stop.id), revision \(stop.revision): \(stop.error)"
+        }
+        if model.version == nil { return "is not there yet" }
+        return hasHistory ? "follows" : "is of another history"
+    }
+}

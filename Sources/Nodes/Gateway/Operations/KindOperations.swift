@@ -1,0 +1,149 @@
+internal import HTTPTypes
+internal import HoldfastDirectory
+package import HoldfastEntities
+internal import HoldfastJSON
+package import HoldfastNode
+package import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import HoldfastShards
+
+extension HTTPOperation {
+    /// The versions of the kinds' code, and rebuilding states with it.
+    static let kinds: [HTTPOperation] = [
+        HTTPOperation(
+            .get, "/v1/kinds", id: "kinds", "Show which code versions run and serve where",
+            role: .read, scope: .entities, label: "cluster", responses: .read(), handler: listKinds),
+        HTTPOperation(
+            .post, "/v1/kinds/activate", id: "activateKind", "Activate a code version before most nodes run it",
+            role: .operate, body: .required(.record(["kind": .name, "version": .integer(in: 1...Int64(UInt32.max))])),
+            handler: activate),
+        HTTPOperation(
+            .post, "/v1/entity/remake", id: "remakeEntity", "Rebuild one or all states of a kind from events",
+            role: .operate, body: .required(.record(["kind": .name], optional: ["id": .nullable(.entityID)])),
+            handler: rebuild),
+    ]
+}
+
+private func listKinds(_ request: APIRequest) async throws -> Answer {
+    let own = Dictionary(await request.backend.runningKinds().map { ($0.name, $0.version) }) { $1 }
+    var kinds = try await KindDocument.all(of: request.backend, own: own, timeout: request.timeout)
+    kinds.removeAll { !request.limits.allows(kind: $0.kind) }
+    for kind in kinds.indices {
+        for shard in kinds[kind].shards.indices {
+            kinds[kind].shards[shard].quarantined.removeAll { !request.limits.allows($0.id.utf8) }
+        }
+    }
+    return Answer(json: ["kinds": kinds])
+}
+
+private func activate(_ request: APIRequest) async throws -> Answer {
+    let body = try await request.body(as: ActivationDocument.self)
+    try await request.questions(about: body.kind).activate(body.version)
+    request.audit("activate a version", "\(body.kind) \(body.version)")
+    return Answer(json: body)
+}
+
+private func rebuild(_ request: APIRequest) async throws -> Answer {
+    struct Body: Decodable {
+        var kind: String
+        var id: String?
+    }
+    let body = try await request.body(as: Body.self)
+    let states = try await request.backend.remake(body.id, of: body.kind, timeout: request.timeout)
+    request.audit("remake states", body.id.map { "\(body.kind)/\($0)" } ?? body.kind)
+    return Answer(json: RemakeDocument(body.kind, states))
+}
+
+/// A kind, and which versions of its code run and are active, as HTTP and `--json` show it.
+package struct KindDocument: Encodable, Sendable {
+    package var kind: String
+    /// The version in the program that answers; null if it does not run the kind.
+    @ExplicitNull package var program: UInt32?
+    package var members: [Member]
+    package var shards: [Shard]
+
+    package struct Member: Encodable, Sendable {
+        package var node: NodeID
+        package var version: UInt32
+    }
+
+    package struct Shard: Encodable, Sendable {
+        package var shard: String
+        /// The newest version that decided a command in the shard, after which older code cannot decide any more. Null
+        /// if no node that knows it can be reached.
+        package var version: UInt32?
+        package var owner: NodeID?
+        /// Why no node serves the shard.
+        package var problem: String?
+        package var quarantined: [Quarantined]
+    }
+
+    package struct Quarantined: Encodable, Sendable {
+        package var id: String
+        package var reason: String
+    }
+
+    /// All kinds of a cluster.
+    /// - Parameter own: the versions that the answering program runs.
+    package static func all(of cluster: some ClusterAccess, own: [String: UInt32], timeout: Duration)
+        async throws(Failure) -> [KindDocument]
+    {
+        let programs = try await cluster.status(timeout: timeout).programs ?? []
+        var documents: [KindDocument] = []
+        for record in try await cluster.clusterMap(timeout: timeout).kinds where !StableName.isReserved(record.name) {
+            let members = programs.compactMap { program in
+                program.kinds.first { $0.kind == record.name }.map { Member(node: program.node, version: $0.version) }
+            }
+            let shards = try await cluster.questions(about: record.name, timeout: timeout).codes().map {
+                Shard($0.shard, $0.code)
+            }
+            documents.append(
+                KindDocument(kind: record.name, program: own[record.name], members: members, shards: shards))
+        }
+        return documents
+    }
+}
+
+extension KindDocument.Shard {
+    fileprivate init(_ shard: ShardID, _ answer: Result<ShardCode, Failure>) {
+        self.shard = "\(shard)"
+        quarantined = []
+        switch answer {
+        case .success(let code):
+            (version, owner) = (code.version, code.owner)
+            quarantined = code.quarantined.map { KindDocument.Quarantined(id: $0.entity, reason: $0.reason) }
+            if code.running != code.version { problem = "its owner runs version \(code.running)" }
+        case .failure(let failure): problem = failure.message
+        }
+    }
+}
+
+/// The result of activating a version of a kind, as HTTP and `--json` show it.
+package struct ActivationDocument: Codable, Sendable {
+    package var kind: String
+    package var version: UInt32
+
+    package init(kind: String, version: UInt32) { (self.kind, self.version) = (kind, version) }
+}
+
+/// The result of rebuilding states from their events, as HTTP and `--json` show it.
+package struct RemakeDocument: Encodable, Sendable {
+    package var kind: String
+    /// The number of rebuilt states.
+    package var entities: Int
+    /// The nodes that did so, and why others did not.
+    package var nodes: [NodeID]
+    package var pending: [SkippedNode]
+
+    package struct SkippedNode: Encodable, Sendable {
+        package var node: NodeID
+        package var reason: String
+    }
+
+    package init(_ kind: String, _ found: RemadeStates) {
+        self.kind = kind
+        entities = found.entities
+        nodes = found.nodes.sorted()
+        pending = found.pending.sorted { $0.key < $1.key }.map { SkippedNode(node: $0.key, reason: $0.value) }
+    }
+}

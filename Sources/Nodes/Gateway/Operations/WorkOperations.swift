@@ -1,0 +1,224 @@
+internal import HTTPTypes
+internal import HoldfastDirectory
+package import HoldfastEntities
+package import HoldfastJSON
+package import HoldfastNode
+internal import HoldfastPrimitives
+package import HoldfastProtocol
+
+extension HTTPOperation {
+    /// Pending messages, effects and timers.
+    static let work: [HTTPOperation] = [
+        HTTPOperation(
+            .get, "/v1/outbox", id: "outbox", "List pending messages and effects",
+            role: .read, scope: .entities, label: "outbox", parameters: [.kind, .parked],
+            responses: .read(.record(["items": .objects]), named: "Outbox"), handler: outbox),
+        HTTPOperation(
+            .post, "/v1/outbox/retry", id: "retryWork", "Retry parked items: one, all, or a kind's or handler's",
+            role: .operate,
+            body: .required(.record([:], optional: ["id": workID, "all": .flag, "kind": .text, "handler": .text])),
+            handler: retry),
+        HTTPOperation(
+            .post, "/v1/outbox/drop", id: "dropWork", "Drop a message or effect",
+            role: .operate, body: .required(.record(["id": workID]))
+        ) { try await settle($0.body(as: WorkSelection.self), isDropped: true, $0) },
+        HTTPOperation(
+            .get, "/v1/effects", id: "effects", "List effect handlers, their nodes and backlog",
+            role: .read, label: "outbox", responses: .read(), handler: effectHandlers),
+        HTTPOperation(
+            .post, "/v1/effects/pause", id: "pauseEffects", "Pause a handler's effects",
+            role: .operate, body: .required(.record(["handler": .name]))
+        ) { try await setPaused(true, $0) },
+        HTTPOperation(
+            .post, "/v1/effects/resume", id: "resumeEffects", "Resume a handler's effects",
+            role: .operate, body: .required(.record(["handler": .name]))
+        ) { try await setPaused(false, $0) },
+        HTTPOperation(
+            .post, "/v1/entity/timers", id: "entityTimers", "List an entity's timers, or cancel one",
+            role: .operate,
+            body: .required(.record(["kind": .name, "id": .entityID], optional: ["cancel": .nullable(.text)])),
+            handler: timers),
+        HTTPOperation(
+            .post, "/v1/timers/release", id: "releaseTimers", "Resume the timers that a restore suspended",
+            role: .operate, handler: releaseTimers),
+    ]
+}
+
+// MARK: The outbox
+
+extension Parameter {
+    fileprivate static let kind = Parameter("kind", "Only those of this kind's entities.")
+    fileprivate static let parked = Parameter(
+        "parked", "Only those that wait for an operator.", .oneOf(["true", "false"]))
+}
+
+/// Lists at most one full page.
+private func outbox(_ request: APIRequest) async throws -> Answer {
+    let isParkedOnly = try request.word(.parked) == "true"
+    let limits = request.limits
+    let kinds: [String]
+    if let kind = request.text(.kind) {
+        try limits.check(kind: kind)
+        kinds = [kind]
+    } else {
+        kinds = try await request.backend.clusterMap(timeout: request.timeout).kinds.map(\.name)
+    }
+    var items: [WorkDocument] = []
+    for kind in kinds where limits.allows(kind: kind) {
+        let questions = try await request.questions(about: kind)
+        let work = try await questions.work(isParkedOnly: isParkedOnly, limit: Parameter.pageSizeMax - items.count) {
+            $0.isInOutbox && limits.allows($0.entity.utf8)
+        }
+        items += work.map { WorkDocument($0.shard, $0.work) }
+    }
+    return Answer(json: ["items": items])
+}
+
+/// A shard and a number in it, such as `account/3-17`.
+private let workID = JSONValue.matching(JSONValue.shardPattern + "-(0|[1-9][0-9]{0,17})")
+
+private struct WorkSelection: Codable {
+    var id: String?
+    var all: Bool?
+    var kind: String?
+    var handler: String?
+
+    var isForMany: Bool { all == true || kind != nil || handler != nil }
+}
+
+private func retry(_ request: APIRequest) async throws -> Answer {
+    let body = try await request.body(as: WorkSelection.self)
+    guard body.id == nil else { return try await settle(body, isDropped: false, request) }
+    guard body.isForMany else { throw GatewayError.malformed("the body needs an “id”, “all”, “kind” or “handler”") }
+    let count = try await request.backend.retryWork(ofKind: body.kind, handler: body.handler, timeout: request.timeout)
+    request.audit("retry work", "\(count) of kind \(body.kind ?? "any"), handler \(body.handler ?? "any")")
+    return Answer(json: RetriedWork(retried: count))
+}
+
+/// Retries or drops one item.
+private func settle(_ body: WorkSelection, isDropped: Bool, _ request: APIRequest) async throws -> Answer {
+    guard let id = body.id else { throw GatewayError.malformed("the body needs an “id”") }
+    guard !body.isForMany else {
+        throw GatewayError.malformed("an “id” names one item: leave it out, or “all”, “kind” and “handler”")
+    }
+    guard let (shard, number) = WorkDocument.place(id) else {
+        throw GatewayError.malformed("the id “\(id.prefix(200))” is not written KIND/SHARD-NUMBER, as in account/3-17")
+    }
+    try await request.questions(about: shard.kind).settleWork(in: shard.number, number, isDropped: isDropped)
+    request.audit(isDropped ? "drop work" : "retry work", id)
+    return Answer(json: body)
+}
+
+/// The number of retried items, for HTTP and `--json`.
+package struct RetriedWork: Encodable, Sendable {
+    package var retried: Int
+
+    package init(retried: Int) { self.retried = retried }
+}
+
+/// A pending message, timer or effect, as HTTP and `--json` show it.
+package struct WorkDocument: Encodable, Sendable {
+    /// The shard and a number in it: `account/3-17`.
+    package var id: String
+    package var kind: String
+    package var entity: String
+    /// `message`, `timer` or `effect`.
+    package var type: String
+    package var name: String?
+    package var to: Receiver?
+    package var command: String?
+    package var payload: JSONText
+    package var since: String
+    package var due: String?
+    package var everyMilliseconds: Int64?
+    package var cron: String?
+    package var zone: String?
+    package var attempts: Int
+    /// Why the last of them failed.
+    package var problem: String?
+    /// Why it waits for an operator; null if it is retried automatically.
+    @ExplicitNull package var parked: String?
+
+    package struct Receiver: Encodable, Sendable {
+        package var kind: String
+        package var id: String
+    }
+
+    package init(_ shard: ShardID, _ work: ShardWork) {
+        id = "\(shard)-\(work.number)"
+        kind = shard.kind
+        (entity, type, name, command) = (work.entity, work.type, work.name, work.command)
+        if let kind = work.toKind, let entity = work.toEntity { to = Receiver(kind: kind, id: entity) }
+        payload = JSONText(checked: Array(work.payload.utf8))
+        since = Timestamp.iso8601(milliseconds: work.since)
+        due = work.due.map { Timestamp.iso8601(milliseconds: $0) }
+        (everyMilliseconds, cron, zone) = (work.every, work.cron, work.zone)
+        (attempts, problem) = (work.attempts, work.problem)
+        parked = work.parked
+    }
+
+    /// Splits an id such as `account/3-17` into shard and number; nil for any other text.
+    package static func place(_ id: String) -> (shard: ShardID, number: UInt64)? {
+        guard let dash = id.lastIndex(of: "-"), let shard = ShardID(String(id[..<dash])),
+            let number = UInt64(id[id.index(after: dash)...])
+        else {
+            return nil
+        }
+        return (shard, number)
+    }
+}
+
+// MARK: Effects
+
+private func effectHandlers(_ request: APIRequest) async throws -> Answer {
+    Answer(json: ["handlers": try await request.backend.handlers(timeout: request.timeout).map(HandlerDocument.init)])
+}
+
+private func setPaused(_ isPaused: Bool, _ request: APIRequest) async throws -> Answer {
+    struct Body: Codable { var handler: String }
+    let body = try await request.body(as: Body.self)
+    try await request.backend.pauseEffects(of: body.handler, isPaused, timeout: request.timeout)
+    request.audit(isPaused ? "pause effects" : "resume effects", body.handler)
+    return Answer(json: body)
+}
+
+/// An effect handler, as HTTP and `--json` show it.
+package struct HandlerDocument: Encodable, Sendable {
+    package var name: String
+    /// The owners of shards whose program has the handler.
+    package var nodes: [UInt32]
+    package var waiting: Int
+    package var paused: Bool
+
+    package init(_ handler: HandlerStanding) {
+        (name, nodes, waiting, paused) = (handler.name, handler.nodes, handler.waiting, handler.isPaused)
+    }
+}
+
+// MARK: Timers
+
+private func timers(_ request: APIRequest) async throws -> Answer {
+    struct Body: Decodable {
+        var kind: String
+        var id: String
+        var cancel: String?
+    }
+    let body = try await request.body(as: Body.self)
+    let timers = try await request.questions(about: body.kind).timers(of: body.id, cancelling: body.cancel)
+    if let name = body.cancel { request.audit("cancel a timer", "\(body.kind)/\(body.id) \(name)") }
+    return Answer(json: ["timers": timers.map { WorkDocument($0.shard, $0.work) }])
+}
+
+private func releaseTimers(_ request: APIRequest) async throws -> Answer {
+    let count = try await request.backend.releaseTimers(timeout: request.timeout)
+    request.audit("release timers", "\(count)")
+    return Answer(json: ReleasedTimers(released: count))
+}
+
+/// The answer to releasing timers, over HTTP and with `--json`.
+package struct ReleasedTimers: Encodable, Sendable {
+    /// The number of timers that were due.
+    package var released: Int
+
+    package init(released: Int) { self.released = released }
+}

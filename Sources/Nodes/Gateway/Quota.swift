@@ -1,0 +1,91 @@
+internal import HoldfastDirectory
+internal import HoldfastEntities
+internal import HoldfastNode
+internal import HoldfastProtocol
+internal import Synchronization
+
+/// Counts how much of a limited resource is in use.
+final class Quota: Sendable {
+    let limit: Int
+    private let count = Atomic(0)
+
+    init(_ limit: Int) { self.limit = limit }
+
+    var used: Int { count.load(ordering: .relaxed) }
+
+    /// False if that much more would exceed the limit.
+    /// - Parameter isLimited: false to count it even then.
+    func acquire(_ amount: Int = 1, isLimited: Bool = true) -> Bool {
+        if count.wrappingAdd(amount, ordering: .relaxed).newValue <= limit || !isLimited { return true }
+        release(amount)
+        return false
+    }
+
+    func release(_ amount: Int = 1) { count.wrappingSubtract(amount, ordering: .relaxed) }
+}
+
+/// Limits each shard's concurrent requests. Those to a shard that does not answer pile up, and must leave room for
+/// those to other shards.
+///
+/// One shard can use at most four fifths of the request slots that the other shards leave.
+final class ShardQuota: Sendable {
+    private struct State {
+        var all = 0
+        var byShard: [ShardID: Int] = [:]
+        /// The number of shards of each kind, which never changes.
+        var shards: [String: Int]
+        var isLookingUp = false
+    }
+
+    private let slots: Int
+    private let backend: any GatewayBackend
+    private let state: Mutex<State>
+
+    init(_ slots: Int, _ backend: any GatewayBackend, shards: [String: Int] = [:]) {
+        self.slots = slots
+        self.backend = backend
+        state = Mutex(State(shards: shards))
+    }
+
+    /// Runs `body` if the entity's shard may have another request.
+    func with<Value: Sendable>(
+        _ kind: String, _ id: [UInt8], _ body: () async throws -> Value
+    ) async throws -> Value {
+        guard let count = shards(of: kind), let entity = try? EntityID(utf8: id) else { return try await body() }
+        let shard = ShardID(kind: kind, number: entity.shard(of: count))
+        let isAdmitted = state.withLock { state in
+            guard state.byShard[shard, default: 0] < max(1, 4 * (slots - state.all)) else { return false }
+            state.all += 1
+            state.byShard[shard, default: 0] += 1
+            return true
+        }
+        guard isAdmitted else {
+            throw GatewayError.overloaded(
+                "too many requests wait for the shard \(shard) already; nothing happened. Send it again a little later."
+            )
+        }
+        defer {
+            state.withLock { state in
+                state.all -= 1
+                let left = state.byShard[shard, default: 1] - 1
+                state.byShard[shard] = left > 0 ? left : nil
+            }
+        }
+        return try await body()
+    }
+
+    /// Nil until the cluster has answered. A kind's first requests are therefore not counted.
+    private func shards(of kind: String) -> Int? {
+        if let count = state.withLock({ $0.shards[kind] }) { return count }
+        // One look-up at a time, as clients may send any number of unknown kinds.
+        guard !state.withLock({ exchange(&$0.isLookingUp, with: true) }) else { return nil }
+        Task {
+            let map = try? await backend.clusterMap(timeout: .seconds(1))
+            state.withLock { state in
+                for kind in map?.kinds ?? [] { state.shards[kind.name] = kind.shards }
+                state.isLookingUp = false
+            }
+        }
+        return nil
+    }
+}

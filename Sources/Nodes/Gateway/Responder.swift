@@ -1,0 +1,210 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+internal import HoldfastPrimitives
+internal import HoldfastTransport
+internal import Synchronization
+internal import Tracing
+
+/// Answers requests: finds the operation, checks access, calls the handler, and adds common fields, metrics and spans.
+/// Holds what all requests of a gateway share.
+final class Responder: Sendable {
+    let backend: any GatewayBackend
+    let configuration: GatewayConfiguration
+    /// Nil if the port needs no tokens.
+    let access: AccessList?
+    /// Nil without TLS.
+    let security: TransportSecurity?
+    let kinds: KindNames
+    let connections = OpenConnections()
+    /// Watches whether this process can accept more connections.
+    let accepting = AcceptWatch()
+    let requests: Quota
+    /// The memory of bodies being received: a single one may be large, but not all at once.
+    let arrivingBytes: Quota
+    let streams: StreamTable
+    let durations = RequestDurations()
+    let date = DateField()
+    private let shards: ShardQuota
+    private let browsers: BrowserPolicy
+    private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max))
+    private let requestIDCount = Atomic<UInt64>(0)
+
+    /// - Parameter isLoopbackOnly: whether only the loopback address protects it, without tokens or client certificates.
+    init(
+        _ backend: any GatewayBackend, _ configuration: GatewayConfiguration, access: AccessList?,
+        security: TransportSecurity?, isLoopbackOnly: Bool
+    ) {
+        self.backend = backend
+        self.configuration = configuration
+        self.access = access
+        self.security = security
+        kinds = KindNames(backend)
+        requests = Quota(configuration.requestsMax)
+        arrivingBytes = Quota(configuration.arrivingBytesMax)
+        streams = StreamTable(limit: configuration.streamsMax)
+        shards = ShardQuota(configuration.requestsMax, backend)
+        browsers = BrowserPolicy(origins: configuration.origins, checksHost: isLoopbackOnly)
+    }
+
+    /// How often the file of tokens is checked. A revoked token works for at most five seconds.
+    private static let tokensSeconds = 4
+
+    /// Does the work of each second until the task is cancelled.
+    func tick() async {
+        for second in 1... {
+            guard (try? await Task.sleep(for: .seconds(1))) != nil else { return }
+            if second % Self.tokensSeconds == 0 { access?.reload() }
+            // Streams check whether their tokens are still valid.
+            streams.tick()
+            date.tick()
+        }
+    }
+
+    /// Whether a request is refused beyond `requestsMax`. Operators and probes must get through, and so must preflight
+    /// requests, as a page cannot see why its browser's preflight failed.
+    static func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
+        method != .options && target.utf8.starts(with: "/v1/entities/".utf8)
+    }
+
+    // MARK: Answers
+
+    /// An answer, and its route in metrics and spans.
+    private typealias Labelled = (answer: Answer, label: String)
+
+    func answer(_ head: HTTPRequest, on loop: GatewayLoop, body: @escaping APIRequest.BodyReader) async -> Answer {
+        let id = requestID(head.headerFields)
+        let begun = ContinuousClock.now
+        let result: Labelled =
+            if let preflight = browsers.preflight(head) {
+                (preflight, "preflight")
+            } else if let tracer = configuration.tracer {
+                await Self.inSpan(head, tracer) { await route(head, id, loop, body) }
+            } else {
+                await route(head, id, loop, body)
+            }
+        return complete(result, id, head.headerFields, after: .now - begun)
+    }
+
+    /// The answer to a request that is refused without further processing.
+    /// - Parameter fields: the request's fields that have arrived.
+    func refusal(_ error: GatewayError, of fields: HTTPFields) -> Answer {
+        let id = requestID(fields)
+        return complete((error.answer(requestID: id), "refused"), id, fields, after: .zero)
+    }
+
+    /// The id to find a request by in answers and logs: the client's key, or a generated one.
+    private func requestID(_ fields: HTTPFields) -> String {
+        if let key = fields[.idempotencyKey], Limits.requestKeyBytes.contains(key.utf8.count), key.isVisibleASCII {
+            return key
+        }
+        return "\(requestIDPrefix)-\(requestIDCount.wrappingAdd(1, ordering: .relaxed).newValue)"
+    }
+
+    private func complete(_ result: Labelled, _ requestID: String, _ fields: HTTPFields, after time: Duration) -> Answer
+    {
+        var answer = result.answer
+        durations.record(result.label, answer.status, time)
+        browsers.share(&answer, with: fields)
+        answer.fields[.requestID] = requestID
+        answer.fields[.contentTypeOptions] = "nosniff"
+        return answer
+    }
+
+    // MARK: Routing
+
+    private func route(
+        _ head: HTTPRequest, _ requestID: String, _ loop: GatewayLoop, _ body: @escaping APIRequest.BodyReader
+    ) async -> Labelled {
+        var label = "none"
+        do {
+            if head.method == .options, head.path == "*" {
+                return (try Self.otherMethod(.options, than: HTTPOperation.all), label)
+            }
+            try Self.checkImplemented(head.method)
+            let target = try RequestTarget(head.path ?? "/")
+            let names = target.name.isEmpty ? KindNames.Names() : await kinds.names(of: target.kind)
+            let operations = target.route.operations(named: target.name, names)
+            let method = head.method == .head ? .get : head.method
+            let operation = operations.first { $0.method == method }
+            label = (operation ?? operations.first)?.label ?? label
+            let caller = try authorize(head, target, for: operation ?? target.route.leastRestricted)
+            guard let operation else { return (try Self.otherMethod(head.method, than: operations), label) }
+            if !operation.allowsForeignPages { try browsers.checkOrigin(head) }
+            try operation.check(target.query)
+            let request = APIRequest(
+                method: head.method, target: target, fields: head.headerFields, caller: caller, responder: self,
+                loop: loop, readBody: body)
+            if operation.body != nil { try request.checkMediaType() }
+            guard operation.isLimitedByShard else { return (try await operation.handler(request), label) }
+            return (try await shards.with(target.kind, target.id) { try await operation.handler(request) }, label)
+        } catch {
+            return (GatewayError(error).answer(requestID: requestID), label)
+        }
+    }
+
+    /// - Returns: nil if no token is needed.
+    private func authorize(_ head: HTTPRequest, _ target: RequestTarget, for operation: HTTPOperation) throws
+        -> AccessCaller?
+    {
+        try browsers.checkHost(head)
+        var caller: AccessCaller?
+        if let access, let role = operation.role {
+            caller = try access.admit(head.headerFields[.authorization], for: role)
+            try caller?.limits.check(target, operation.scope)
+        }
+        guard !StableName.isReserved(target.kind) else {
+            throw Failure(.unknownKind, "“\(target.kind)” is the cluster's own; GET /v1/consumers shows what it keeps")
+        }
+        return caller
+    }
+
+    /// `OPTIONS` gets the allowed methods as an answer, other methods as an error (RFC 9110 §9.3.7).
+    private static func otherMethod(_ method: HTTPRequest.Method, than operations: [HTTPOperation]) throws(GatewayError)
+        -> Answer
+    {
+        let allowed = operations.allowedMethods
+        if method == .options { return Answer(status: .noContent, fields: [.allow: allowed + ", OPTIONS"]) }
+        throw GatewayError(
+            .methodNotAllowed, "method-not-allowed", "this path does not take \(method.rawValue); use \(allowed)",
+            fields: [.allow: allowed])
+    }
+
+    private static func checkImplemented(_ method: HTTPRequest.Method) throws(GatewayError) {
+        switch method {
+        case .get, .head, .post, .put, .patch, .delete, .options, .trace: return
+        // A registered method that no operation uses.
+        case _ where method.rawValue == "QUERY": return
+        case .connect:
+            throw GatewayError(.notImplemented, "not-implemented", "CONNECT is for proxies, and this is not one")
+        default:
+            let allowed = HTTPOperation.all.allowedMethods
+            throw GatewayError(
+                .notImplemented, "not-implemented",
+                "the method \(method.rawValue.prefix(40)) is not known; use \(allowed)", fields: [.allow: allowed])
+        }
+    }
+
+    // MARK: Tracing
+
+    /// Creates the request's span within the client's trace (W3C Trace Context, if the tracer supports it).
+    private static func inSpan(
+        _ head: HTTPRequest, _ tracer: any Tracer, _ body: () async -> Labelled
+    ) async -> Labelled {
+        var context = InstrumentationContext.current ?? .topLevel
+        tracer.extract(head.headerFields, into: &context, using: FieldsExtractor())
+        return await tracer.withAnySpan(head.method.rawValue, context: context, ofKind: .server) { span in
+            let (answer, route) = await body()
+            // The route, not the path: span names should come from a fixed set, and the path names an entity.
+            span.operationName = "\(head.method.rawValue) \(route)"
+            span.attributes.set("http.request.method", value: .string(head.method.rawValue))
+            span.attributes.set("http.route", value: .string(route))
+            span.attributes.set("http.response.status_code", value: .int64(Int64(answer.status.code)))
+            if answer.status.code >= 500 { span.setStatus(SpanStatus(code: .error)) }
+            return (answer, route)
+        }
+    }
+
+    struct FieldsExtractor: Extractor {
+        func extract(key: String, from fields: HTTPFields) -> String? { HTTPField.Name(key).flatMap { fields[$0] } }
+    }
+}

@@ -1,0 +1,193 @@
+internal import HTTPTypes
+internal import HoldfastShards
+internal import Synchronization
+
+/// The operations that share a path. Those below an entity share `…/{id}/{name}`, as only the kind's code can tell
+/// commands from queries.
+final class Route: Sendable {
+    fileprivate static let all: [Route] = Dictionary(grouping: HTTPOperation.all) { operation in
+        operation.path.firstRange(of: "{id}/").map { operation.path[..<$0.upperBound] + "{name}" } ?? operation.path
+    }.sorted { $0.key < $1.key }.map { Route($0.key, $0.value) }
+
+    fileprivate enum Segment: Equatable {
+        case kind, id, name, command, query
+        case fixed(String)
+
+        init(_ text: Substring) {
+            self =
+                ["{kind}": .kind, "{id}": .id, "{name}": .name, "{command}": .command, "{query}": .query][text]
+                ?? .fixed(String(text))
+        }
+    }
+
+    let path: String
+    fileprivate let segments: [Segment]
+    private let entries: [(operation: HTTPOperation, lastSegment: Segment)]
+
+    private init(_ path: String, _ operations: [HTTPOperation]) {
+        self.path = path
+        segments = path.split(separator: "/", omittingEmptySubsequences: false).map(Segment.init)
+        entries = operations.map { ($0, Segment($0.path.split(separator: "/").last ?? "")) }
+    }
+
+    fileprivate func matches(_ parts: [Substring.UTF8View]) -> Bool {
+        parts.count == segments.count
+            && zip(segments, parts).allSatisfy { segment, part in
+                if case .fixed(let text) = segment { return part.elementsEqual(text.utf8) }
+                // An empty id is malformed, not an unknown path.
+                return !part.isEmpty || segment == .id
+            }
+    }
+
+    /// The operations for an entity's command or query `name`; all of them if the path has no name.
+    ///
+    /// A name that this node's program does not know may be either: the shard's owner decides.
+    func operations(named name: String, _ names: KindNames.Names) -> [HTTPOperation] {
+        let isFixed = entries.contains { $0.lastSegment == .fixed(name) }
+        let (isCommand, isQuery) = (names.commands.contains(name), names.queries.contains(name))
+        return entries.compactMap { operation, segment in
+            let applies =
+                switch segment {
+                case .command: isCommand || !isQuery && !(isFixed && names.isRunning)
+                case .query: isQuery || operation.method == .get && !isCommand && !isFixed
+                default: name.isEmpty || segment == .fixed(name)
+                }
+            return applies ? operation : nil
+        }
+    }
+
+    /// The operation that needs the lowest role. Who may use it may also learn the path's methods.
+    var leastRestricted: HTTPOperation {
+        entries.map(\.operation).reduce(entries[0].operation) { ($1.role ?? .read) < ($0.role ?? .read) ? $1 : $0 }
+    }
+}
+
+extension [HTTPOperation] {
+    /// Their methods, as the `Allow` field lists them.
+    var allowedMethods: String {
+        [HTTPRequest.Method.get, .post, .put, .patch, .delete].filter { method in contains { $0.method == method } }
+            .map { $0 == .get ? "GET, HEAD" : $0.rawValue }.joined(separator: ", ")
+    }
+}
+
+/// A request's route, and the decoded parts of its path and query.
+struct RequestTarget: Sendable {
+    struct QueryItem: Sendable {
+        var name: String
+        var value: String
+    }
+
+    let route: Route
+    /// `kind`, `id` and `name` are empty if the path has no such segment.
+    private(set) var kind = ""
+    private(set) var id: [UInt8] = []
+    private(set) var name = ""
+    private(set) var query: [QueryItem] = []
+
+    var hasID: Bool { route.segments.contains(.id) }
+
+    /// Parses the request target of RFC 9112 §3.2.
+    /// - Throws: 404 for an unknown path, 400 for one that cannot be decoded.
+    init(_ text: String) throws(GatewayError) {
+        var path = Substring(text)
+        // The absolute form, which servers must accept.
+        if path.utf8.first != UInt8(ascii: "/"), let scheme = path.firstRange(of: "://") {
+            path = path[scheme.upperBound...].drop { $0 != "/" && $0 != "?" }
+        }
+        var queryText = Substring()
+        if let separator = path.utf8.firstIndex(of: UInt8(ascii: "?")) {
+            queryText = path[path.utf8.index(after: separator)...]
+            path = path[..<separator]
+        }
+        let parts = (path.isEmpty ? "/" : path).utf8.split(
+            separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        guard let route = Route.all.first(where: { $0.matches(parts) }) else {
+            throw GatewayError(
+                .notFound, "not-found", "there is nothing at \(path.prefix(200)); /openapi.json lists what there is")
+        }
+        self.route = route
+        for (segment, part) in zip(route.segments, parts) {
+            switch segment {
+            case .kind: kind = try Self.decodedText(part, "the kind")
+            case .id: id = try Self.decoded(part, "the entity id")
+            case .name, .command, .query: name = try Self.decodedText(part, "the command")
+            case .fixed: break
+            }
+        }
+        query = try Self.items(queryText)
+    }
+
+    private static func items(_ text: Substring) throws(GatewayError) -> [QueryItem] {
+        var items: [QueryItem] = []
+        for part in text.split(separator: "&") {
+            let halves = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            let name = try decodedText(halves[0].utf8, "a query parameter", plus: UInt8(ascii: " "))
+            let value =
+                halves.count == 2
+                ? try decodedText(halves[1].utf8, "the query parameter \(name)", plus: UInt8(ascii: " ")) : ""
+            guard !items.contains(where: { $0.name == name }) else {
+                throw .malformed("the query parameter \(name) is given twice")
+            }
+            items.append(QueryItem(name: name, value: value))
+        }
+        return items
+    }
+
+    private static func decodedText(_ text: Substring.UTF8View, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
+        throws(GatewayError) -> String
+    {
+        guard let decoded = String(validating: try decoded(text, what, plus: plus), as: UTF8.self) else {
+            throw .malformed("\(what) is not UTF-8")
+        }
+        return decoded
+    }
+
+    /// Decodes percent-encoding (RFC 3986 §2.1).
+    /// - Parameter plus: the meaning of a plus sign. In a query it is a space, as curl, Python's `urlencode` and
+    ///   browsers' `URLSearchParams` write it (URL standard, application/x-www-form-urlencoded).
+    private static func decoded(_ text: Substring.UTF8View, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
+        throws(GatewayError) -> [UInt8]
+    {
+        var bytes: [UInt8] = []
+        var rest = text
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "%") else {
+                bytes.append(byte == UInt8(ascii: "+") ? plus : byte)
+                continue
+            }
+            guard let high = rest.popFirst()?.hexDigit, let low = rest.popFirst()?.hexDigit else {
+                throw .malformed("\(what) has a % that two hexadecimal digits do not follow")
+            }
+            bytes.append(high << 4 | low)
+        }
+        return bytes
+    }
+}
+
+/// The commands and queries of the kinds that this process runs, cached so that requests need not wait for the node's
+/// event loop.
+final class KindNames: Sendable {
+    struct Names: Sendable {
+        var isRunning = false
+        var commands: Set<String> = []
+        var queries: Set<String> = []
+    }
+
+    private let backend: any GatewayBackend
+    /// A running kind does not change until the process ends.
+    private let known = Mutex<[String: Names]>([:])
+
+    init(_ backend: any GatewayBackend) { self.backend = backend }
+
+    func names(of kind: String) async -> Names {
+        if let names = known.withLock({ $0[kind] }) { return names }
+        let running = await backend.runningKinds()
+        return known.withLock { known in
+            for runtime in running {
+                known[runtime.name] = Names(
+                    isRunning: true, commands: Set(runtime.commands), queries: Set(runtime.queries))
+            }
+            return known[kind] ?? Names()
+        }
+    }
+}

@@ -1,0 +1,67 @@
+import HoldfastEntities
+import HoldfastProtocol
+import Synchronization
+import Testing
+
+@testable import HoldfastGateway
+
+@Suite struct ShardQuotaTests {
+    private final class Count: Sendable { let value = Mutex(0) }
+
+    private let backend = ScriptedBackend { _ in .document([]) }
+
+    /// Ids in one of two shards.
+    private func ids(in shard: Int) -> [[UInt8]] {
+        (0..<200).map { Array("e\($0)".utf8) }.filter { (try? EntityID(utf8: $0))?.shard(of: 2) == shard }
+    }
+
+    @Test func `a shard that answers nobody leaves slots to the others`() async throws {
+        let quota = ShardQuota(20, backend, shards: ["counter": 2])
+        let (stuck, sound) = (ids(in: 0), ids(in: 1))
+        let refused = Count()
+        await withTaskGroup(of: Void.self) { group in
+            for id in stuck.prefix(30) {
+                group.addTask {
+                    do {
+                        try await quota.with("counter", id) {
+                            try? await Task.sleep(for: .seconds(60))
+                        }
+                    } catch { refused.value.withLock { $0 += 1 } }
+                }
+            }
+            let end = ContinuousClock.now + .seconds(20)
+            while refused.value.withLock({ $0 }) < 14, ContinuousClock.now < end { await Task.yield() }
+            #expect(refused.value.withLock { $0 } == 14, "16 of 20 slots are taken")
+            for id in sound.prefix(40) {
+                let answer = try? await quota.with("counter", id) { 1 }
+                #expect(answer == 1)
+            }
+            group.cancelAll()
+        }
+        // Slots are given back.
+        let answer = try await quota.with("counter", stuck[0]) { 2 }
+        #expect(answer == 2)
+    }
+
+    @Test func `a kind whose shards are not known yet is not held up`() async throws {
+        let quota = ShardQuota(1, backend)
+        for _ in 0..<3 {
+            let answer = try await quota.with("cart", Array("a".utf8)) { 3 }
+            #expect(answer == 3)
+        }
+    }
+
+    @Test func `a failed look-up of a kind's shards is repeated`() async throws {
+        let lookUps = Count()
+        let backend = ScriptedBackend { _ in
+            lookUps.value.withLock { $0 += 1 }
+            return .document([])
+        }
+        let quota = ShardQuota(1, backend)
+        let end = ContinuousClock.now + .seconds(20)
+        while lookUps.value.withLock({ $0 }) < 2, ContinuousClock.now < end {
+            try await quota.with("cart", Array("a".utf8)) { try await Task.sleep(for: .milliseconds(1)) }
+        }
+        #expect(lookUps.value.withLock { $0 } >= 2)
+    }
+}
