@@ -79,4 +79,16 @@ import Testing
         }
         #expect(text(registry).count == TelemetryRegistry.instrumentsMax)
     }
+
+    @Test func `known instruments keep counting once the limit is reached`() {
+        let registry = TelemetryRegistry()
+        registry.makeCounter(label: "orders", dimensions: []).increment(by: 1)
+        for number in 0..<TelemetryRegistry.instrumentsMax {
+            _ = registry.makeCounter(label: "visits", dimensions: [("user", "\(number)")])
+        }
+        registry.makeCounter(label: "orders", dimensions: []).increment(by: 1)
+        var exposition = Exposition()
+        registry.write(to: &exposition)
+        #expect(exposition.text.prefix(200).contains("\norders 2\n"))
+    }
 }
