@@ -13,10 +13,12 @@ struct PythonSource {
         for kind in client.kinds { lines += [""] + entity(kind) + [""] }
         lines += ["", "class Client(Cluster):", "    \"\"\"The entities of the program.\"\"\""]
         var names = UniqueNames(reserved: Self.keywords)
-        for kind in client.kinds {
+        // A member named `property` hides the decorator from all members after it.
+        let members = client.kinds.map { (name: names.take(Words.snake($0.name)), kind: $0) }
+        for (name, kind) in members.filter({ $0.name != "property" }) + members.filter({ $0.name == "property" }) {
             lines += [
                 "", "    @property",
-                "    def \(names.take(Words.snake(kind.name)))(self) -> Kind[\(kind.type), \(type(kind.state)), \(type(kind.event))]:",
+                "    def \(name)(self) -> Kind[\(kind.type), \(type(kind.state)), \(type(kind.event))]:",
             ]
             lines.append("        return Kind(self, \(Self.literal(.string(kind.name))), \(kind.type))")
         }
@@ -106,8 +108,7 @@ struct PythonSource {
 
     private static let keywords: Set<String> = [
         "False", "None", "True", "and", "as", "assert", "async", "await", "break", "class", "continue", "def", "del",
-        "elif", "else", "except", "finally", "for", "from",
-        "global", "if", "import", "in", "is", "lambda", "nonlocal", "not", "or", "pass", "raise", "return", "try",
-        "while", "with", "yield",
+        "elif", "else", "except", "finally", "for", "from", "global", "if", "import", "in", "is", "lambda", "nonlocal",
+        "not", "or", "pass", "raise", "return", "try", "while", "with", "yield",
     ]
 }

@@ -66,19 +66,19 @@ package struct TypedClient {
             })
     }
 
-    /// Names that the clients use themselves; kinds with such names are renamed.
-    private static let reservedTypes: Set<String> = [
+    /// Names that the clients declare or take from their language. A kind's type with such a name would hide them, so it
+    /// is renamed. `ClientNameTests` finds names in the generated code that are missing here.
+    static let reservedTypes: Set<String> = [
         // In both languages.
         "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity", "ErrorDetails", "FeedOptions",
-        "HoldfastError", "Kind", "Listed", "NotCommitted",
-        "OutcomeUnknown", "Receipt", "Refused", "SendOptions", "Snapshot",
+        "HoldfastError", "Kind", "Listed", "NotCommitted", "OutcomeUnknown", "Receipt", "Refused", "SendOptions",
+        "Snapshot",
         // In TypeScript.
-        "AbortController", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN", "Number",
-        "Object", "Promise", "RangeError", "Record", "Request",
-        "Response", "TextDecoder", "URL", "Uint8Array",
+        "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN",
+        "Number", "Object", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder", "URL",
+        "Uint8Array",
         // In Python.
         "Any", "Callable", "Exception", "False", "Generic", "Iterator", "Literal", "LookupError", "None", "NotRequired",
-        "OSError", "Sequence", "True", "TypeError",
-        "TypeVar", "TypedDict", "ValueError",
+        "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict", "ValueError",
     ]
 }
