@@ -1,13 +1,14 @@
 import ArgumentParser
+import Foundation
 import HoldfastGateway
 import HoldfastOperations
 import HoldfastProtocol
 import HoldfastTelemetry
 
-/// The pages of `docs/reference`, each printed from the list that the program itself goes by. `ReferenceTests` compares
+/// The pages of `docs/reference`, each printed from the list that the program uses. `ReferenceTests` compares
 /// them with the files.
 enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
-    case settings, commands, errors, metrics
+    case settings, commands, errors, metrics, http
 
     /// In Markdown.
     func text() throws -> String {
@@ -17,15 +18,22 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             case .commands: Self.ofCommands(try .root())
             case .errors: Self.ofErrors
             case .metrics: Self.ofMetrics
+            case .http: Self.ofHTTP
             }
         return parts.joined(separator: "\n\n")
     }
 
-    /// Cells are Markdown; an empty one stays empty.
-    private static func table(_ head: [String], _ rows: [[String]]) -> String {
-        ([head, head.map { _ in "---" }] + rows).map { cells in
-            "| " + cells.map { $0.replacing("|", with: "\\|") }.joined(separator: " | ") + " |"
-        }.joined(separator: "\n")
+    private static func list(_ items: [(term: String, text: String)]) -> String {
+        items.map { "- \($0.term): \($0.text)" }.joined(separator: "\n")
+    }
+
+    /// Groups items under what they have in common, so that it is printed once.
+    private static func sections<Item>(
+        _ items: [Item], heading: (Item) -> String, entry: (Item) -> (term: String, text: String)
+    ) -> [String] {
+        Dictionary(grouping: items, by: heading).sorted { $0.key < $1.key }.flatMap {
+            ["## \($0.key)", list($0.value.map(entry))]
+        }
     }
 
     private static func code(_ text: String) -> String { "`\(text)`" }
@@ -41,88 +49,103 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             `node --print-config` shows each value and its source. The option of a list has no `s` and is given once \
             for each item (`--seed`); in a variable, commas separate the items.
             """,
-            table(
-                ["setting", "value", "default", "meaning"],
-                Setting.all.map { [code($0.key), $0.values, $0.usual ?? "", $0.about] }),
-            table(["other variable", "meaning"], Setting.otherVariables.map { [code($0.0), $0.1] }),
+            list(
+                Setting.all.map { ("`\($0.key)` (\($0.values)\($0.usual.map { "; default " + $0 } ?? ""))", $0.about) }),
+            "## Other variables",
+            list(Setting.otherVariables.map { (code($0.0), $0.1) }),
         ]
     }
 
     private static func ofCommands(_ root: CommandHelp) -> [String] {
         let settings = Set(Setting.all.map(\.option))
         var shared: [String: CommandHelp.Argument] = [:]
-        var rows: [[String]] = []
-        func add(_ command: CommandHelp, _ path: String) {
-            let below = (command.subcommands ?? []).filter { $0.commandName != "help" && $0.shouldDisplay ?? true }
-            let own = (command.arguments ?? []).filter { argument in
-                guard argument.shouldDisplay, let name = argument.preferredName?.name else {
-                    return argument.shouldDisplay
-                }
+        func entries(_ command: CommandHelp, _ path: String) -> [(term: String, text: String)] {
+            let own = command.visibleArguments.filter { argument in
+                guard let name = argument.preferredName?.name else { return true }
                 if Self.shared.contains(name) { shared[name] = argument }
-                return !Self.shared.contains(name) && !ManualPage.common.contains(name)
-                    && !(path.hasPrefix("node") && settings.contains(name))
+                return !Self.shared.contains(name) && !(path.hasPrefix("node") && settings.contains(name))
             }
-            if below.isEmpty || !own.isEmpty {
-                rows.append([code(([path] + own.map(\.usage)).joined(separator: " ")), command.abstract ?? ""])
-            }
-            for each in below { add(each, path + " " + each.commandName) }
+            let below = command.visibleSubcommands.flatMap { entries($0, path + " " + $0.commandName) }
+            guard below.isEmpty || !own.isEmpty else { return below }
+            return [(code(([path] + own.map(\.usage)).joined(separator: " ")), command.abstract ?? "")] + below
         }
-        for command in root.subcommands ?? [] where command.commandName != "help" && command.shouldDisplay ?? true {
-            add(command, command.commandName)
-        }
+        let commands = root.visibleSubcommands.flatMap { entries($0, $0.commandName) }
         return [
             "# Commands",
             """
             `\(root.commandName) COMMAND --help` says what each option does. `node` and `node repair` also take \
             [each setting](settings.md) as an option.
             """,
-            table(["command", "what it does"], rows),
-            "Every command but `manual` takes `--json`, and those that talk to a cluster the others of these:",
-            table(
-                ["option", "meaning"],
-                Self.shared.compactMap { shared[$0] }.map {
-                    [code("--" + ($0.preferredName?.name ?? "")), $0.abstract ?? ""]
-                }),
+            list(commands),
+            "Every command but `manual` takes `--json`. Those that connect to a cluster take all of these:",
+            list(Self.shared.map { (code("--" + $0), shared[$0]?.abstract ?? "") }),
         ]
     }
 
-    /// Options that are told once for all commands.
+    /// Options that are listed once for all commands.
     private static let shared = ["connect", "timeout", "tls-ca", "tls-certificate", "tls-key", "json"]
 
     private static var ofErrors: [String] {
-        [
-            "# Errors",
+        let introduction = """
+            An error's code is `Failure.code` in Swift, and `error.code` in HTTP and `--json`. **Nothing was changed, \
+            unless its entry says so.** A failed request ends with the heading's exit code.
             """
-            An error has a code: `Failure.code` in Swift, `error.code` in answers of HTTP and in what commands say with \
-            `--json`. **Nothing was changed, unless the meaning says so.** Where two exit codes stand, the first is \
-            that of requests.
-            """,
-            table(
-                ["code", "HTTP", "exit", "meaning"],
-                ErrorCode.all.map { error in
-                    [
-                        error.names.map(code).joined(separator: ", "), error.status.map { "\($0)" } ?? "",
-                        error.exits.map { "\($0)" }.joined(separator: ", "), error.meaning,
-                    ]
-                }),
-            table(["exit code", "meaning"], CommandExit.allCases.map { ["\($0.rawValue)", $0.meaning] }),
-        ]
+        let errors = sections(ErrorCode.all) { error in
+            let exit = error.exits.first.map { "exit \($0)" }
+            return [error.status.map { "HTTP \($0)" } ?? "Without HTTP", exit].compactMap { $0 }.joined(separator: ", ")
+        } entry: { error in
+            let exits = error.exits.dropFirst().map { "\($0)" }.joined(separator: ", ")
+            return (
+                error.names.map(code).joined(separator: ", ") + (exits.isEmpty ? "" : " (or exit \(exits))"),
+                error.meaning
+            )
+        }
+        let exits = list(CommandExit.allCases.map { ("\($0.rawValue)", $0.meaning) })
+        return ["# Errors", introduction, "## Exit codes", exits] + errors
     }
 
     private static var ofMetrics: [String] {
-        [
-            "# Metrics",
+        let introduction = """
+            `GET /metrics` answers in Prometheus' text format. Counters begin at 0 when the node starts. The \
+            application's metrics (swift-metrics) follow the node's.
             """
-            `GET /metrics` answers in Prometheus' text format. Counters begin at 0 when the node starts. The metrics of \
-            the application (swift-metrics) follow those of the node.
-            """,
-            table(
-                ["metric", "type", "meaning", "look when it"],
-                Metric.all.map { metric in
-                    let labels = metric.labels.isEmpty ? "" : "{\(metric.labels.joined(separator: ","))}"
-                    return [code(metric.name + labels), metric.type.rawValue, metric.meaning, metric.concern]
-                }),
-        ]
+        let metrics = sections(Metric.all) {
+            "\($0.type.rawValue.capitalized)s"
+        } entry: { metric in
+            let labels = metric.labels.isEmpty ? "" : "{\(metric.labels.joined(separator: ","))}"
+            let alert = metric.concern.isEmpty ? "" : " **Alert** if \(metric.concern)."
+            return (code(metric.name + labels), metric.meaning + alert)
+        }
+        return ["# Metrics", introduction] + metrics
+    }
+
+    private static var ofHTTP: [String] {
+        let introduction = """
+            Any node answers for any entity. Its `/openapi.json` has all schemas and statuses; see also \
+            [errors](errors.md). After a path come its query parameters, `{members,optional?}` of its JSON body, and \
+            `Headers:`.
+
+            With tokens, send `Authorization: Bearer TOKEN`. The role `operate` includes `write`, which includes \
+            `read`. A token with limits only gets its own kinds, ids and commands.
+            """
+        let roles: [AccessRole?] = AccessRole.allCases + [nil]
+        let operations = roles.flatMap { role in
+            sections(HTTPOperation.all.filter { $0.role == role }, heading: \.requiredToken) {
+                (code($0.synopsis), $0.summary + ".")
+            }
+        }
+        return ["# HTTP API", introduction] + operations
+    }
+}
+
+extension HTTPOperation {
+    fileprivate var requiredToken: String {
+        guard let role else { return "Without a token" }
+        return switch scope {
+        case .entities, .command: "Role `\(role.rawValue)`"
+        case .erasure: "Role `\(role.rawValue)`, not limited to commands"
+        case .cluster: "Role `\(role.rawValue)`, without limits"
+        }
     }
 }
 
