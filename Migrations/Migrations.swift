@@ -1,12 +1,13 @@
-/// The journal's schema, in steps that are applied in order, each in one transaction, and never changed once shipped.
+/// The journal's schema. Tables change in steps that are applied in order, each in one transaction, and never edited once
+/// shipped. Views have no steps, as they store nothing.
 public enum Migrations {
     public struct Step: Sendable {
         /// 1, 2, 3 …; SQLite's `user_version` after it.
         public let version: Int
         public let name: String
         public let sql: String
-        /// It only adds what programs of the version before pass over. So it is applied at once, and `user_version`
-        /// goes up with the first use: until then the older program can take the file back.
+        /// Whether it only adds what the previous release ignores. Then `user_version` is raised on first use instead, so
+        /// that the previous release can open the file until then.
         public var isAddition = false
     }
 
@@ -18,6 +19,9 @@ public enum Migrations {
         Step(version: 5, name: "versions", sql: text(PackageResources.V0005_versions_sql), isAddition: true),
         Step(version: 6, name: "schedules", sql: text(PackageResources.V0006_schedules_sql), isAddition: true),
     ]
+
+    /// The statements that create the current views.
+    public static let views: String = text(PackageResources.views_sql)
 
     /// The newest version that this binary knows.
     public static var newest: Int { all.count }

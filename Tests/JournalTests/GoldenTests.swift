@@ -108,6 +108,13 @@ import Testing
             try FileManager.default.copyItem(atPath: now.file, toPath: Self.golden(6).path)
         }
         try then.put([UInt8](Data(contentsOf: Self.golden(6))))
+        // Views may have gained columns since, but the shipped ones show the same.
+        for view in try then.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
+            let columns = try then.rows("SELECT '[' || name || ']' FROM pragma_table_info('\(view)')")
+            let query = "SELECT \(columns.joined(separator: ", ")) FROM \(view)"
+            #expect(try now.rows(query) == then.rows(query), "\(view)")
+        }
+        try JournalSchema.updateViews(Connection(path: then.file, access: .readWrite))
         for table in Self.tables { #expect(try now.rows(table) == then.rows(table), "\(table)") }
     }
 

@@ -1,4 +1,6 @@
+import Foundation
 import HoldfastEngine
+import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
@@ -206,5 +208,57 @@ import Testing
             #expect(try reader.entries(group1, from: LogIndex(21), through: LogIndex(29), bytesMax: 1).entries == [])
             reader.close()
         }
+    }
+}
+
+/// How a journal gets the views of `views.sql`.
+@Suite struct ViewUpdateTests {
+    private let folder = Folder()
+    private let views = "SELECT sql FROM sqlite_schema WHERE type = 'view' ORDER BY name"
+    /// The views of another release, in which all but one have another column.
+    private let otherViews = Migrations.views.replacingOccurrences(of: " AS shard,", with: " AS shard, 7 AS added,")
+
+    init() throws { try JournalFile.withGroup(folder).close() }
+
+    private func problems() throws -> [String] { try JournalReader(directory: folder.path).verify().problems }
+
+    @Test func `current views are not written again`() throws {
+        // A write would fail on this connection.
+        try JournalSchema.updateViews(Connection(path: folder.file, access: .readOnly))
+        let before = try folder.rows("PRAGMA schema_version")
+        try JournalFile.opened(folder).0.close()
+        #expect(try folder.rows("PRAGMA schema_version") == before)
+    }
+
+    @Test func `changed and missing views are restored, and a user's own view stays`() throws {
+        try folder.sql("CREATE VIEW mine AS SELECT entity FROM events")
+        let before = try folder.rows(views)
+        try folder.sql("DROP VIEW shard_status; DROP VIEW events; CREATE VIEW events AS SELECT 1 AS entity")
+        #expect(try problems().count == 2)
+        try JournalFile.opened(folder).0.close()
+        #expect(try folder.rows(views) == before)
+        #expect(try problems() == [])
+    }
+
+    @Test func `another release's views keep the schema version, verify, and are replaced after a rollback`() throws {
+        let versions = ["PRAGMA user_version", "SELECT * FROM migrations"]
+        let before = (views: try folder.rows(views), versions: try versions.map(folder.rows))
+        try JournalSchema.updateViews(Connection(path: folder.file, access: .readWrite), to: otherViews)
+        #expect(try folder.rows("SELECT shard, added FROM shard_status") == ["counter/0|7"])
+        #expect(try versions.map(folder.rows) == before.versions)
+        #expect(try problems() == [])
+        try folder.sql("DROP VIEW timers; CREATE VIEW timers AS SELECT 1")
+        #expect(try problems().map { $0.contains("`timers`") } == [true])
+        try JournalFile.opened(folder).0.close()
+        #expect(try folder.rows(views) == before.views)
+    }
+
+    @Test func `an update that fails at its last view changes none`() throws {
+        try folder.sql("DROP VIEW timers; CREATE TABLE timers (name TEXT)")
+        let before = try folder.rows(views)
+        #expect(throws: JournalError.self) {
+            try JournalSchema.updateViews(Connection(path: folder.file, access: .readWrite), to: otherViews)
+        }
+        #expect(try folder.rows(views) == before)
     }
 }

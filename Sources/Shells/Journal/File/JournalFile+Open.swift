@@ -45,7 +45,8 @@ extension JournalFile {
         try refreshWAL(path, options)
         let connection = try Connection(path: path, access: .readWrite, vfs: options.vfs)
         try configure(connection, options)
-        try migrate(connection)
+        try JournalSchema.migrate(connection)
+        try JournalSchema.updateViews(connection)
         var row = try FileRow.read(connection)
         try begin(&row, options.process, connection)
         KillPoint.pass(.opened)
@@ -66,7 +67,7 @@ extension JournalFile {
             try connection.execute("PRAGMA page_size = \(pageBytes)")
             try connection.execute("PRAGMA synchronous = FULL")
             try connection.execute("PRAGMA application_id = \(applicationID)")
-            try migrate(connection)
+            try JournalSchema.migrate(connection)
             let row = FileRow(
                 identity: FileIdentity(
                     file: options.fileID ?? .random(), cluster: nil, node: nil, name: nil, starts: StartHistory()),
@@ -130,7 +131,7 @@ extension JournalFile {
             _ = try connection.integer("SELECT count(*) FROM sqlite_schema")
             throw .notADatabase(path, "it is another program's SQLite database")
         }
-        let version = Int(try connection.integer("PRAGMA user_version") ?? 0)
+        let version = try connection.userVersion()
         guard version <= Migrations.newest else {
             throw .newerVersion(path, found: version, known: Migrations.newest)
         }
@@ -139,7 +140,7 @@ extension JournalFile {
             throw .otherCluster(path, found: found.description, expected: expected.description)
         }
         if version >= 3 { _ = try StartRow.history(connection, count: row.identity.starts.count) }
-        return try applied(connection)
+        return try JournalSchema.appliedVersion(connection)
     }
 
     /// Writes the WAL's bytes again before using any of them.
@@ -184,27 +185,6 @@ extension JournalFile {
             }
         }
         connection.watchWAL()
-    }
-
-    /// Applies the missing migrations, each in its own transaction.
-    private static func migrate(_ connection: Connection) throws(JournalError) {
-        let version = try applied(connection)
-        for step in Migrations.all where step.version > version {
-            try connection.execute("BEGIN IMMEDIATE")
-            try connection.execute(step.sql)
-            try connection.execute(
-                "INSERT INTO migrations VALUES (\(step.version), '\(step.name)', \(wallMilliseconds()))")
-            if !step.isAddition { try connection.execute("PRAGMA user_version = \(step.version)") }
-            KillPoint.pass(.migration)
-            try connection.execute("COMMIT")
-        }
-    }
-
-    /// The file's schema version; 0 for an empty file.
-    private static func applied(_ connection: Connection) throws(JournalError) -> Int {
-        let version = Int(try connection.integer("PRAGMA user_version") ?? 0)
-        // Migrations that older versions can ignore do not raise `user_version`.
-        return version > 0 ? max(version, Int(try connection.integer("SELECT max(version) FROM migrations") ?? 0)) : 0
     }
 
     /// SQLite's version, for the log: before 3.51.3, two connections that write and checkpoint the WAL at once could

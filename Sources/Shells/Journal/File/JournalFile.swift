@@ -70,7 +70,7 @@ public final class JournalFile {
         self.options = options
         self.connection = connection
         self.lock = lock
-        version = Int(try connection.integer("PRAGMA user_version") ?? 0)
+        version = try connection.userVersion()
         statements = try Statements(connection)
         index = PositionIndex()
         log = try LogLookup(connection, index)

@@ -1,6 +1,5 @@
 import CHoldfastSQLite
 public import HoldfastEngine
-import HoldfastMigrations
 public import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
@@ -196,7 +195,7 @@ struct ReaderStatements {
     init(_ connection: Connection) throws(JournalError) {
         begin = try connection.prepare("BEGIN")
         commit = try connection.prepare("COMMIT")
-        version = Int(try connection.integer("PRAGMA user_version") ?? 0)
+        version = try connection.userVersion()
         group = try connection.prepare(GroupRow.select(version: version) + " WHERE group_id = ?1")
         groups = try connection.prepare(GroupRow.select(version: version) + " ORDER BY group_id")
         tail = try connection.prepare(
@@ -224,28 +223,7 @@ extension JournalReader {
             let line = row.text(0)
             if line != "ok" { problems.append("SQLite: \(line)") }
         }
-        return problems + (try viewProblems())
+        return problems + (try JournalSchema.viewProblems(connection))
     }
 
-    /// People and scripts rely on the views, so each must be as its migration defined it. Other views are ignored.
-    private func viewProblems() throws(JournalError) -> [String] {
-        let version = statements.version
-        let model = try Connection(path: ":memory:", access: .create)
-        defer { model.close() }
-        for step in Migrations.all where step.version <= version { try model.execute(step.sql) }
-        let wanted = try model.prepare("SELECT name, sql FROM sqlite_schema WHERE type = 'view' ORDER BY name")
-        let found = try connection.prepare("SELECT sql FROM sqlite_schema WHERE type = 'view' AND name = ?1")
-        var problems: [String] = []
-        while try wanted.step() {
-            found.bind(1, wanted.text(0))
-            let isThere = try found.step()
-            if !isThere || found.text(0) != wanted.text(1) {
-                problems.append(
-                    "the view `\(wanted.text(0))` is not the one of version \(version): what it shows is not to be believed"
-                )
-            }
-            if isThere { found.reset() }
-        }
-        return problems
-    }
 }

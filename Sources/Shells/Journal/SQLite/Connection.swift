@@ -171,6 +171,9 @@ final class Connection {
         return value
     }
 
+    /// The oldest schema version that a program must know to open the file.
+    func userVersion() throws(JournalError) -> Int { Int(try integer("PRAGMA user_version") ?? 0) }
+
     /// The number of rows that the last statement changed.
     var changes: Int { Int(sqlite3_changes(handle)) }
 }

@@ -1,0 +1,90 @@
+-- The journal's views. Change them here, and in docs/reference/journal-format.md: a journal that is opened for writing gets these
+-- definitions if its own differ. The views in the numbered migrations are those of older files, and stay as they are.
+-- Add columns and views, but remove none: scripts rely on them.
+
+-- One row per committed event of the groups that this node has, oldest first.
+CREATE VIEW events AS
+SELECT
+  j.position,
+  CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS shard,
+  j.log_index AS "index",
+  j.term,
+  CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS kind,
+  j.entity,
+  j.first_revision + e.key AS revision,
+  CASE e.type WHEN 'object' THEN (SELECT t.key FROM json_each(e.value) AS t LIMIT 1) END AS type,
+  CASE e.type
+    WHEN 'object' THEN (
+      SELECT CASE WHEN t.type IN ('null', 'true', 'false') THEN t.type ELSE json_quote(t.value) END
+      FROM json_each(e.value) AS t LIMIT 1)
+    WHEN 'null' THEN 'null' WHEN 'true' THEN 'true' WHEN 'false' THEN 'false'
+    ELSE json_quote(e.value)
+  END AS data,
+  coalesce(j.request_key, printf('%016x', j.session_client) || '/' || j.request_number) AS request_id,
+  strftime('%Y-%m-%dT%H:%M:%S', j.recorded_at / 1000, 'unixepoch') || printf('.%03dZ', j.recorded_at % 1000)
+    AS recorded_at
+FROM journal AS j
+CROSS JOIN groups AS g ON g.replica = j.replica
+CROSS JOIN json_each(
+  CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+WHERE j.type = 2 AND j.log_index <= g.commit_index AND j.log_index >= g.first_index;
+
+-- Entity states as of each shard's newest checkpoint.
+CREATE VIEW entity_states AS
+SELECT CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS kind, e.entity, e.revision, e.state
+FROM groups AS g CROSS JOIN entities AS e ON e.replica = g.replica;
+
+-- One row per group that this node has.
+CREATE VIEW shard_status AS
+SELECT
+  CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS shard,
+  g.group_id,
+  g.term,
+  g.vote,
+  g.first_index,
+  max(
+    coalesce(t.last_index, 0), c.log_index, g.first_index - 1,
+    coalesce(
+      (SELECT s.first_index + s.count - 1 FROM segments AS s WHERE s.replica = g.replica
+       ORDER BY s.first_index DESC LIMIT 1), 0)) AS last_index,
+  g.commit_index,
+  c.log_index AS checkpoint_index,
+  c.configuration AS checkpoint_configuration
+FROM groups AS g
+JOIN checkpoints AS c ON c.replica = g.replica
+LEFT JOIN (
+  SELECT replica, max(log_index) AS last_index FROM journal
+  WHERE position > (SELECT flushed_through FROM file) GROUP BY replica) AS t ON t.replica = g.replica
+ORDER BY g.group_id;
+
+-- What the shards have to do by themselves, as of each shard's newest checkpoint. `parked`: why it waits for a person.
+CREATE VIEW messages AS
+SELECT
+  g.kind || '/' || g.number AS shard, json_extract(w.value, '$.id') AS id, g.kind AS kind, json_extract(w.value, '$.entity') AS entity,
+  json_extract(w.value, '$.order.tell.kind') AS to_kind, json_extract(w.value, '$.order.tell.id') AS to_entity,
+  json_extract(w.value, '$.order.tell.command') AS command, json_extract(w.value, '$.order.tell.payload') AS payload,
+  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.value, '$.since') / 1000.0, 'unixepoch') AS sent_at, json_extract(w.value, '$.parked') AS parked
+FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
+CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w
+WHERE json_type(w.value, '$.order.tell') IS NOT NULL;
+
+CREATE VIEW timers AS
+SELECT
+  g.kind || '/' || g.number AS shard, json_extract(w.value, '$.id') AS id, g.kind AS kind, json_extract(w.value, '$.entity') AS entity,
+  json_extract(w.value, '$.order.timer.name') AS name, json_extract(w.value, '$.order.timer.command') AS command,
+  json_extract(w.value, '$.order.timer.payload') AS payload,
+  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.value, '$.due') / 1000.0, 'unixepoch') AS due_at,
+  json_extract(w.value, '$.order.timer.every') AS every_milliseconds, json_extract(w.value, '$.order.timer.schedule.cron') AS cron,
+  json_extract(w.value, '$.order.timer.schedule.zone') AS zone, json_extract(w.value, '$.parked') AS parked
+FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
+CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w
+WHERE json_type(w.value, '$.order.timer') IS NOT NULL;
+
+CREATE VIEW effects AS
+SELECT
+  g.kind || '/' || g.number AS shard, json_extract(w.value, '$.id') AS id, g.kind AS kind, json_extract(w.value, '$.entity') AS entity,
+  json_extract(w.value, '$.order.perform.effect') AS effect, json_extract(w.value, '$.order.perform.payload') AS payload,
+  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.value, '$.since') / 1000.0, 'unixepoch') AS asked_at, json_extract(w.value, '$.parked') AS parked
+FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
+CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w
+WHERE json_type(w.value, '$.order.perform') IS NOT NULL;
