@@ -147,9 +147,9 @@ final class FaultyDisk: FileSystem, @unchecked Sendable {
     }
 
     /// The lock is on the machine's disk, which these faults do not affect.
-    func mark(_ path: String) -> FileMark? {
+    func status(_ path: String) -> FileStatus? {
         path.hasSuffix("/lock")
-            ? LocalFileSystem().mark(path) : size(path).map { FileMark(device: 0, inode: 0, bytes: $0) }
+            ? LocalFileSystem().status(path) : size(path).map { FileStatus(device: 0, inode: 0, bytes: $0) }
     }
 
     func read(_ path: String, _ range: Range<Int>) throws(JournalError) -> [UInt8] {

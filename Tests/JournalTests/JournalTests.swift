@@ -164,7 +164,7 @@ import Testing
         var log = LogMaker()
         for _ in 0..<40 { try await write(journal, batch { $0.append(group1, log.increments(40)) }) }
         try await wait("isWALHeld") { journal.health.isWALHeld }
-        #expect(lines.all.count { $0.contains("A long read keeps the write-ahead log") } == 1, "\(lines.all)")
+        #expect(lines.all.count { $0.contains("a long read keeps the write-ahead log") } == 1, "\(lines.all)")
         #expect(try shell.integer("SELECT count(*) FROM journal") == 0)
         try shell.execute("COMMIT")
         shell.close()

@@ -78,7 +78,7 @@ import Testing
             })
         let (wal, long) = (file.path + "-wal", 50_000)
         #expect(disk.size(wal)! > long)
-        file.hasTraces = true
+        file.walHasErasedData = true
         disk.forgetCalls()
         disk.fail(at: number, of: .changes)
         _ = try file.copyWAL(isIdle: true)
@@ -86,7 +86,7 @@ import Testing
         #expect((disk.size(wal)! > long) == (number != nil))
         file.wipeTried = 0
         _ = try file.copyWAL(isIdle: true)
-        #expect(disk.size(wal)! < long && !file.hasTraces)
+        #expect(disk.size(wal)! < long && !file.walHasErasedData)
         try file.close()
         return changes
     }

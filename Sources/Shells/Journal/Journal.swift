@@ -16,14 +16,10 @@ public final class Journal: Sendable {
     public typealias Hop = @Sendable (@escaping @Sendable () -> Void) -> Void
 
     private let writer: Writer
-    private let reader: ReaderBox
-    private let bulkReader: ReaderBox
-    private let listReader: ReaderBox
     private let writing: WorkThread
-    private let reading: WorkThread
-    private let bulkReading: WorkThread
-    private let listReading: WorkThread
-    private let hop: Hop
+    private let reads: ReadThread
+    private let bulkReads: ReadThread
+    private let listReads: ReadThread
 
     /// Opens, locks and recovers the journal in `directory`; creates it if `options` allow it. Blocks, so never call it
     /// on an event loop.
@@ -41,7 +37,7 @@ public final class Journal: Sendable {
                 "path": "\(file.path)", "sqlite": "\(JournalFile.sqliteVersion)", "groups": "\(recovery.groups.count)",
                 "start-counter": "\(recovery.identity.starts.count)",
             ])
-        let writer = Writer(file, options: options, logger: logger, hop: hop)
+        let writer = Writer(file, logger: logger, hop: hop)
         return (Journal(writer, reader, bulkReader, listReader, hop), recovery)
     }
 
@@ -50,14 +46,10 @@ public final class Journal: Sendable {
         _ hop: @escaping Hop
     ) {
         self.writer = writer
-        self.reader = ReaderBox(reader)
-        self.bulkReader = ReaderBox(bulkReader)
-        self.listReader = ReaderBox(listReader)
-        self.hop = hop
         writing = WorkThread(name: "journal-write", idle: { writer.idle() })
-        reading = WorkThread(name: "journal-read")
-        bulkReading = WorkThread(name: "journal-bulk")
-        listReading = WorkThread(name: "journal-list")
+        reads = ReadThread("journal-read", reader, hop)
+        bulkReads = ReadThread("journal-bulk", bulkReader, hop)
+        listReads = ReadThread("journal-list", listReader, hop)
     }
 
     /// Writes a batch in a transaction and flushes it. On success it is durable on this node.
@@ -66,10 +58,8 @@ public final class Journal: Sendable {
     /// or another process holds a lock, the batch waits and `health` says why. A batch that only contains commit
     /// indexes is answered at once and written later.
     public func write(_ batch: WriteBatch, completion: @escaping @Sendable (Result<Void, JournalError>) -> Void) {
-        if writer.enqueue(batch, completion) {
-            let writer = writer
-            if !writing.submit({ writer.drain() }) { writer.refuse() }
-        }
+        guard writer.enqueue(batch, completion) else { return }
+        if !writing.submit({ [writer] in writer.drain() }) { writer.refuse() }
     }
 
     /// Reads and verifies entries `from...through` of a group's log: at most `bytesMax` payload bytes, but at least one
@@ -78,7 +68,7 @@ public final class Journal: Sendable {
         _ group: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int,
         completion: @escaping @Sendable (Result<LoadedEntries, JournalError>) -> Void
     ) {
-        read(reading, reader, completion) { reader throws(JournalError) in
+        reads.run(completion) { reader throws(JournalError) in
             try reader.entries(group, from: from, through: through, bytesMax: bytesMax)
         }
     }
@@ -88,7 +78,7 @@ public final class Journal: Sendable {
         _ group: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int,
         completion: @escaping @Sendable (Result<ReplicaDigest, JournalError>) -> Void
     ) {
-        read(bulkReading, bulkReader, completion) { reader throws(JournalError) in
+        bulkReads.run(completion) { reader throws(JournalError) in
             try reader.digest(group, from: from, through: through, bytesMax: bytesMax)
         }
     }
@@ -98,7 +88,7 @@ public final class Journal: Sendable {
         _ group: GroupID, at index: LogIndex, after entity: [UInt8],
         completion: @escaping @Sendable (Result<StateDigests, JournalError>) -> Void
     ) {
-        read(bulkReading, bulkReader, completion) { reader throws(JournalError) in
+        bulkReads.run(completion) { reader throws(JournalError) in
             try reader.states(group, at: index, after: entity)
         }
     }
@@ -108,7 +98,7 @@ public final class Journal: Sendable {
         _ group: GroupID, _ requests: [LoadRequest],
         completion: @escaping @Sendable (Result<[LoadResult], JournalError>) -> Void
     ) {
-        read(reading, reader, completion) { reader throws(JournalError) in try reader.load(group, requests) }
+        reads.run(completion) { reader throws(JournalError) in try reader.load(group, requests) }
     }
 
     /// See `JournalReader.events`.
@@ -118,7 +108,7 @@ public final class Journal: Sendable {
         isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<[StoredEvent], JournalError>) -> Void
     ) {
-        read(bulkReading, bulkReader, completion) { reader throws(JournalError) in
+        bulkReads.run(completion) { reader throws(JournalError) in
             guard isWanted() else { return [] }
             return try reader.events(
                 group, entity: entity, after: after, limit: limit, from: from, committed: committed, bytesMax: bytesMax,
@@ -132,7 +122,7 @@ public final class Journal: Sendable {
         isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<[UInt8], JournalError>) -> Void
     ) {
-        read(bulkReading, bulkReader, completion) { reader throws(JournalError) in
+        bulkReads.run(completion) { reader throws(JournalError) in
             guard isWanted() else { return [] }
             return try reader.feed(group, selection, through: through, as: form)
         }
@@ -143,7 +133,7 @@ public final class Journal: Sendable {
         _ group: GroupID, of entity: [UInt8], through: LogIndex,
         completion: @escaping @Sendable (Result<ShardMachine.Traces, JournalError>) -> Void
     ) {
-        read(bulkReading, bulkReader, completion) { reader throws(JournalError) in
+        bulkReads.run(completion) { reader throws(JournalError) in
             try reader.traces(group, of: entity, through: through)
         }
     }
@@ -154,7 +144,7 @@ public final class Journal: Sendable {
         isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<Result<EntityPage, ConditionError>, JournalError>) -> Void
     ) {
-        read(listReading, listReader, completion) { reader throws(JournalError) in
+        listReads.run(completion) { reader throws(JournalError) in
             guard isWanted() else { return .success(EntityPage(entities: [], next: nil)) }
             return try reader.entities(group, selection, changed: changed, quarantined: quarantined, isWanted: isWanted)
         }
@@ -164,29 +154,11 @@ public final class Journal: Sendable {
     public func checkpoint(
         of group: GroupID, completion: @escaping @Sendable (Result<EncodedCheckpoint?, JournalError>) -> Void
     ) {
-        read(bulkReading, bulkReader, completion) { reader throws(JournalError) in
+        bulkReads.run(completion) { reader throws(JournalError) in
             guard let whole = try reader.checkpoint(of: group) else { return nil }
             let bytes = whole.state.encoded()
             return EncodedCheckpoint(point: whole.point, bytes: bytes, digest: Checksum.xxh64(bytes, seed: 0))
         }
-    }
-
-    private func read<Value: Sendable>(
-        _ thread: WorkThread, _ reader: ReaderBox,
-        _ completion: @escaping @Sendable (Result<Value, JournalError>) -> Void,
-        _ body: @escaping @Sendable (JournalReader) throws(JournalError) -> Value
-    ) {
-        let hop = hop
-        let isAccepted = thread.submit {
-            let result: Result<Value, JournalError>
-            do throws(JournalError) {
-                result = .success(try body(reader.reader))
-            } catch {
-                result = .failure(error)
-            }
-            hop { completion(result) }
-        }
-        if !isAccepted { hop { completion(.failure(.closed)) } }
     }
 
     /// The disk's state as of the last write or idle moment. Cheap, and safe on any thread.
@@ -198,21 +170,41 @@ public final class Journal: Sendable {
     @discardableResult
     public func close() -> JournalError? {
         writer.beginClosing()
-        reading.stop()
-        bulkReading.stop()
-        listReading.stop()
-        reader.reader.close()
-        bulkReader.reader.close()
-        listReader.reader.close()
+        for thread in [reads, bulkReads, listReads] { thread.close() }
         writing.stop()
         return writer.close()
     }
 }
 
-/// `@unchecked Sendable`: only its reading thread uses a reader, and `close` after that thread has ended.
-private final class ReaderBox: @unchecked Sendable {
-    let reader: JournalReader
-    init(_ reader: JournalReader) { self.reader = reader }
+/// A reader on a thread of its own.
+///
+/// `@unchecked Sendable`: only that thread uses the reader, and `close` after the thread has ended.
+private final class ReadThread: @unchecked Sendable {
+    private let thread: WorkThread
+    private let reader: JournalReader
+    private let hop: Journal.Hop
+
+    init(_ name: String, _ reader: JournalReader, _ hop: @escaping Journal.Hop) {
+        thread = WorkThread(name: name)
+        self.reader = reader
+        self.hop = hop
+    }
+
+    func run<Value: Sendable>(
+        _ completion: @escaping @Sendable (Result<Value, JournalError>) -> Void,
+        _ body: @escaping @Sendable (JournalReader) throws(JournalError) -> Value
+    ) {
+        let isAccepted = thread.submit { [self] in
+            let result = Result { () throws(JournalError) in try body(reader) }
+            hop { completion(result) }
+        }
+        if !isAccepted { hop { completion(.failure(.closed)) } }
+    }
+
+    func close() {
+        thread.stop()
+        reader.close()
+    }
 }
 
 /// How to open a journal. Sizes are in bytes, times in milliseconds.
@@ -261,52 +253,4 @@ public struct JournalHealth: Hashable, Sendable {
     public var failure: JournalError?
 
     public init() {}
-}
-
-/// Why the journal could not do something, worded for operators.
-///
-/// Every message says what happened, to which file, and what to do. Commands that end with one exit with code 74, or 70
-/// for a newer version's file.
-public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Tells errors apart. More codes may be added.
-    public struct Code: Hashable, Sendable, CustomStringConvertible {
-        public let description: String
-        private init(_ description: String) { self.description = description }
-
-        /// The file is not an SQLite database or not a Holdfast journal. It was not changed.
-        public static let notADatabase = Code("not-a-database")
-        /// A newer version of Holdfast wrote the file. It was not changed.
-        public static let newerVersion = Code("newer-version")
-        /// Another process, or this one, already has the folder open.
-        public static let inUse = Code("in-use")
-        /// The folder or the file cannot be created or written.
-        public static let cannotWrite = Code("cannot-write")
-        /// The folder contains no journal, and the options did not allow creating one.
-        public static let notFound = Code("not-found")
-        /// The file belongs to another cluster. It was not changed.
-        public static let otherCluster = Code("other-cluster")
-        /// A checksum is wrong, or a row is missing: the file is damaged.
-        public static let corrupt = Code("corrupt")
-        /// Free space is below the reserve. Nothing was written.
-        public static let full = Code("full")
-        /// The disk was full during a write. The next start waits for space.
-        public static let noSpace = Code("no-space")
-        /// Another process held SQLite's write lock longer than the time-out. Nothing was written; try again.
-        public static let blocked = Code("blocked")
-        /// Write, flush or commit failed. The journal accepts no writes until the process restarts.
-        public static let failed = Code("failed")
-    }
-
-    public var code: Code
-    public var message: String
-
-    public init(_ code: Code, _ message: String) {
-        self.code = code
-        self.message = message
-    }
-
-    public var description: String { message }
-
-    /// Whether the same call may succeed later without a repair.
-    public var isPassing: Bool { [.full, .noSpace, .blocked].contains(code) }
 }

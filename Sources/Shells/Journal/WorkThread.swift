@@ -1,5 +1,3 @@
-import Synchronization
-
 #if canImport(Darwin)
     import Darwin
 #elseif canImport(Musl)
@@ -18,6 +16,8 @@ import Synchronization
 final class WorkThread: @unchecked Sendable {
     typealias Job = @Sendable () -> Void
     typealias Idle = @Sendable () -> Int64?
+
+    static var processorCount: Int { max(sysconf(Int32(_SC_NPROCESSORS_ONLN)), 1) }
 
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let arrival = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
@@ -154,42 +154,5 @@ final class WorkThread: @unchecked Sendable {
             end.tv_nsec = Int(nanoseconds % 1_000_000_000)
             pthread_cond_timedwait(arrival, mutex, &end)
         #endif
-    }
-}
-
-/// Reads a journal on its own thread, through its own connection.
-final class ReadingThread<Value: Sendable>: Sendable {
-    private let thread: WorkThread
-    private let result: Outcome
-
-    /// Set before the thread ends.
-    private final class Outcome: Sendable {
-        let value = Mutex<Result<Value, JournalError>?>(nil)
-    }
-
-    init(
-        _ name: String, _ path: String, _ options: JournalOptions,
-        _ body: @escaping @Sendable (JournalReader) throws(JournalError) -> Value
-    ) {
-        let result = Outcome()
-        self.result = result
-        thread = WorkThread(name: name)
-        thread.submit {
-            let value = Result<Value, JournalError> { () throws(JournalError) in
-                let reader = try JournalReader(path: path, index: nil, options: options)
-                defer { reader.close() }
-                return try body(reader)
-            }
-            result.value.withLock { $0 = value }
-        }
-    }
-
-    func wait() { thread.stop() }
-
-    /// Waits for the result of `body`.
-    func value() throws(JournalError) -> Value {
-        wait()
-        // `wait` returns after the job, whose last step sets the value.
-        return try result.value.withLock { $0! }.get()
     }
 }

@@ -5,34 +5,36 @@ import Synchronization
 
 /// The journal's writing thread: puts waiting batches into one transaction, and maintains the file when none wait.
 ///
-/// `@unchecked Sendable`: only the writing thread uses `file` and the fields below it; mutexes protect `waiting` and
-/// `known`.
+/// `@unchecked Sendable`: only the writing thread uses `file` and the fields below it.
 final class Writer: @unchecked Sendable {
-    struct Waiting {
+    private struct Waiting {
         var batch: WriteBatch
         var completion: Completion
     }
     typealias Completion = @Sendable (Result<Void, JournalError>) -> Void
 
     private let waiting = Mutex<[Waiting]>([])
-    private let known = Mutex(JournalHealth())
+    private let lastHealth = Mutex(JournalHealth())
+    private let isClosing = Mutex(false)
     private let hop: Journal.Hop
     private let logger: Logger
 
     private let file: JournalFile
-    private let options: JournalOptions
     private var healthCheckedAt: Int64 = .min
     private var isReportedFailed = false
+    /// Why batches wait: a full disk, or another process's lock.
+    private var stall: JournalError?
+    /// When a long read last kept the WAL from starting over; nil if no warning is active.
+    private var longReadAt: Int64?
 
-    init(_ file: JournalFile, options: JournalOptions, logger: Logger, hop: @escaping Journal.Hop) {
+    init(_ file: JournalFile, logger: Logger, hop: @escaping Journal.Hop) {
         self.file = file
-        self.options = options
         self.logger = logger
         self.hop = hop
         refreshHealth()
     }
 
-    var health: JournalHealth { known.withLock { $0 } }
+    var health: JournalHealth { lastHealth.withLock { $0 } }
 
     /// Safe on any thread. Returns true if the writing thread has no job for batches yet, so that the caller must
     /// submit one.
@@ -49,10 +51,7 @@ final class Writer: @unchecked Sendable {
             defer { waiting.removeAll() }
             return waiting
         }
-        for waiting in late {
-            let completion = waiting.completion
-            hop { completion(.failure(.closed)) }
-        }
+        for waiting in late { hop { [completion = waiting.completion] in completion(.failure(.closed)) } }
     }
 
     // MARK: The writing thread
@@ -77,10 +76,7 @@ final class Writer: @unchecked Sendable {
             report(error)
             result = .failure(error)
         }
-        for waiting in taken {
-            let completion = waiting.completion
-            hop { completion(result) }
-        }
+        for waiting in taken { hop { [completion = waiting.completion] in completion(result) } }
         if case .success = result { maintain { () throws(JournalError) in try file.copyWAL(isIdle: false) } }
     }
 
@@ -88,30 +84,27 @@ final class Writer: @unchecked Sendable {
         while true {
             do throws(JournalError) {
                 try file.write(batches)
-                return noteObstacle(nil)
+                return setStall(nil)
             } catch {
                 guard error.code == .blocked || error.code == .full else { throw error }
-                noteObstacle(error)
-                if isClosing { throw error }
+                setStall(error)
+                if isClosing.withLock({ $0 }) { throw error }
                 sleepMilliseconds(Self.retryMilliseconds)
             }
         }
     }
 
-    private var obstacle: JournalError?
-    private let closing = Mutex(false)
-    private var isClosing: Bool { closing.withLock { $0 } }
     /// Makes `drain` give up on batches that cannot be written. Safe on any thread.
-    func beginClosing() { closing.withLock { $0 = true } }
+    func beginClosing() { isClosing.withLock { $0 = true } }
 
-    private func noteObstacle(_ error: JournalError?) {
-        if error?.code != obstacle?.code {
+    private func setStall(_ error: JournalError?) {
+        if error?.code != stall?.code {
             if let error {
-                logger.error("The journal waits.", metadata: ["error": "\(error)"])
+                logger.error("the journal cannot be written; writes are waiting", metadata: ["error": "\(error)"])
             } else {
-                logger.notice("The journal goes on.")
+                logger.notice("the journal can be written again")
             }
-            obstacle = error
+            stall = error
             refreshHealth()
         } else if monotonicMilliseconds() - healthCheckedAt >= Self.healthMilliseconds {
             refreshHealth()
@@ -123,35 +116,33 @@ final class Writer: @unchecked Sendable {
     private func refreshHealth() {
         healthCheckedAt = monotonicMilliseconds()
         var health = file.health
-        health.isBlocked = obstacle?.code == .blocked
-        if obstacle?.code == .full { health.isFull = true }
+        health.isBlocked = stall?.code == .blocked
+        if stall?.code == .full { health.isFull = true }
         let found = health
-        noteWAL(found)
-        known.withLock { $0 = found }
+        logLongRead(found)
+        lastHealth.withLock { $0 = found }
     }
 
-    /// When the WAL was last found to be held; nil if no warning is active.
-    private var heldAt: Int64?
     /// A process that reads repeatedly releases the WAL for short moments.
-    private static let heldGapMilliseconds: Int64 = 5_000
+    private static let longReadGapMilliseconds: Int64 = 5_000
 
-    private func noteWAL(_ health: JournalHealth) {
+    private func logLongRead(_ health: JournalHealth) {
         if health.isWALHeld {
-            if heldAt == nil {
+            if longReadAt == nil {
                 logger.warning(
-                    "A long read keeps the write-ahead log from starting over. It grows until that read ends.",
+                    "a long read keeps the write-ahead log from starting over; the log grows until that read ends",
                     metadata: ["bytes": "\(health.walBytes)", "path": "\(file.path)-wal"])
             }
-            heldAt = healthCheckedAt
-        } else if let last = heldAt, healthCheckedAt - last >= Self.heldGapMilliseconds {
-            heldAt = nil
-            logger.notice("The write-ahead log starts over again.", metadata: ["bytes": "\(health.walBytes)"])
+            longReadAt = healthCheckedAt
+        } else if let last = longReadAt, healthCheckedAt - last >= Self.longReadGapMilliseconds {
+            longReadAt = nil
+            logger.notice("the write-ahead log starts over again", metadata: ["bytes": "\(health.walBytes)"])
         }
     }
 
     private func report(_ error: JournalError) {
         guard error.code != .blocked, error.code != .full else { return }
-        if !isReportedFailed { logger.critical("The journal has failed.", metadata: ["error": "\(error)"]) }
+        if !isReportedFailed { logger.critical("the journal has failed", metadata: ["error": "\(error)"]) }
         isReportedFailed = true
         // After each step, as the first error may not be the one that stops the journal.
         refreshHealth()
@@ -165,8 +156,8 @@ final class Writer: @unchecked Sendable {
         if monotonicMilliseconds() - healthCheckedAt >= Self.healthMilliseconds { refreshHealth() }
         if file.hasCommits {
             let age = monotonicMilliseconds() - file.committedSince
-            guard age >= options.commitDelayMilliseconds else {
-                return min(options.commitDelayMilliseconds - age, JournalFile.watchMilliseconds)
+            guard age >= file.options.commitDelayMilliseconds else {
+                return min(file.options.commitDelayMilliseconds - age, JournalFile.watchMilliseconds)
             }
             maintain { () throws(JournalError) in try file.writeCommits() }
         }

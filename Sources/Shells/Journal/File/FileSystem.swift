@@ -23,7 +23,7 @@ protocol FileSystem: Sendable {
     /// Nil if there is no such file.
     func size(_ path: String) -> Int?
     /// Nil if there is no such file.
-    func mark(_ path: String) -> FileMark?
+    func status(_ path: String) -> FileStatus?
     /// Reads a range of a file; fewer bytes at its end. Only for the WAL, on which SQLite holds no locks.
     func read(_ path: String, _ range: Range<Int>) throws(JournalError) -> [UInt8]
     /// Writes the first `bytes` bytes of a file again as they are, cuts off the rest, and flushes the file. Only for
@@ -37,12 +37,29 @@ protocol FileSystem: Sendable {
 }
 
 extension FileSystem {
+    /// Removes the files that SQLite keeps beside a database.
+    func removeSideFiles(of path: String) { for suffix in ["-journal", "-wal", "-shm"] { remove(path + suffix) } }
+
+    func removeDatabase(_ path: String) {
+        remove(path)
+        removeSideFiles(of: path)
+    }
+
     /// The folder that relative paths start from.
     var workingFolder: String {
         guard let path = getcwd(nil, 0) else { return "." }
         defer { free(path) }
         return String(cString: path)
     }
+}
+
+/// Identifies a file and its length.
+struct FileStatus: Hashable, Sendable {
+    var device: UInt64
+    var inode: UInt64
+    var bytes: Int
+
+    func isSameFile(as other: FileStatus) -> Bool { device == other.device && inode == other.inode }
 }
 
 /// The file system of this machine.
@@ -65,29 +82,18 @@ struct LocalFileSystem: FileSystem {
     }
 
     func rename(_ from: String, to: String) throws(JournalError) {
-        #if canImport(Darwin)
-            let result = Darwin.rename(from, to)
-        #elseif canImport(Musl)
-            let result = Musl.rename(from, to)
-        #else
-            let result = Glibc.rename(from, to)
-        #endif
-        guard result == 0 else { throw Self.failure(to) }
+        guard renameFile(from, to) == 0 else { throw Self.failure(to) }
     }
 
     func remove(_ path: String) { unlink(path) }
 
-    func size(_ path: String) -> Int? {
-        var status = stat()
-        guard stat(path, &status) == 0 else { return nil }
-        return Int(status.st_size)
-    }
+    func size(_ path: String) -> Int? { status(path)?.bytes }
 
-    func mark(_ path: String) -> FileMark? {
+    func status(_ path: String) -> FileStatus? {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
         // Only compared with each other, so a bit cast will do.
-        return FileMark(
+        return FileStatus(
             device: UInt64(truncatingIfNeeded: status.st_dev), inode: UInt64(truncatingIfNeeded: status.st_ino),
             bytes: Int(status.st_size))
     }
@@ -188,6 +194,9 @@ struct LocalFileSystem: FileSystem {
     /// The reason of the last failed call, in words.
     static func reason() -> String { String(cString: strerror(errno)) }
 }
+
+/// The C function, which the method of the same name hides.
+private func renameFile(_ from: String, _ to: String) -> Int32 { rename(from, to) }
 
 /// Milliseconds since 1970 by the wall clock. Only to show to people: the clock may jump.
 func wallMilliseconds() -> Int64 {

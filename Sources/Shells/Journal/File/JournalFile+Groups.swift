@@ -4,6 +4,7 @@ import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
 
+/// The operations of a `WriteBatch`. All run in the transaction that `write` has opened.
 extension JournalFile {
     func adoptCluster(_ cluster: UniqueID, _ node: NodeID, _ name: String) throws(JournalError) {
         if let found = identity.cluster, found != cluster {
@@ -16,14 +17,14 @@ extension JournalFile {
     }
 
     func createGroup(_ descriptor: GroupDescriptor) throws(JournalError) {
-        let group = replicas[descriptor.group] ?? Replica(descriptor)
+        let group = replicas[descriptor.group] ?? StoredGroup(descriptor)
         precondition(group.replica == nil, "group \(descriptor.group) is in the journal already")
         group.descriptor = descriptor
         group.startLog(freshReplica(), after: .zero)
         group.commit = .zero
         replicas[descriptor.group] = group
         touch(group)
-        try CheckpointRow(birth: descriptor.configuration).write(group.replica!, with: statements.replaceCheckpoint)
+        try CheckpointRow(initial: descriptor.configuration).write(group.replica!, with: statements.replaceCheckpoint)
     }
 
     /// Only deletes the rows that make the replica visible. Deleting all of a large shard would delay the other groups,
@@ -53,32 +54,32 @@ extension JournalFile {
     }
 
     /// A number that no row has, and that is never used again.
-    func freshReplica() -> Int64 {
+    private func freshReplica() -> Int64 {
         defer { nextReplica += 1 }
         fileRowChanged = true
         return nextReplica
     }
 
     /// Leaves a replica's rows for `reclaim` to delete.
-    func discard(_ replica: Int64) throws(JournalError) {
+    private func discard(_ replica: Int64) throws(JournalError) {
         statements.deleteCheckpoint.bind(1, replica)
         try statements.deleteCheckpoint.run()
         try discard(replica, before: LogIndex(UInt64(Int64.max)))
     }
 
     /// Leaves a replica's entries before `before` for `reclaim` to delete.
-    func discard(_ replica: Int64, before: LogIndex) throws(JournalError) {
+    private func discard(_ replica: Int64, before: LogIndex) throws(JournalError) {
         statements.replaceDiscard.bind(1, replica)
         statements.replaceDiscard.bind(2, before.rawValue)
         try statements.replaceDiscard.run()
         hasDiscards = true
     }
-}
 
-extension JournalFile {
+    // MARK: Log entries
+
     /// Appends entries after the group's last one. Checks index, term and checksum once more: a wrong chain on the disk
     /// would otherwise be found only after a restart.
-    func append(_ entries: [Entry], to group: Replica) throws(JournalError) {
+    func append(_ entries: [Entry], to group: StoredGroup) throws(JournalError) {
         guard let first = entries.first, let replica = group.replica else { return }
         let statement = statements.insertEntry
         statement.bind(1, replica)
@@ -90,7 +91,7 @@ extension JournalFile {
                 throw .failed(
                     path,
                     "entry \(entry.index) of term \(entry.term) does not follow entry \(last.index) of term \(last.term) in "
-                        + group.descriptor.shardName)
+                        + group.name)
             }
             if version < Migrations.newest, entry.hasDetails { try useNewestVersion() }
             statement.bind(2, entry.term.rawValue)
@@ -104,13 +105,13 @@ extension JournalFile {
     }
 
     /// Marks the file as unreadable for older versions, from the current transaction on.
-    func useNewestVersion() throws(JournalError) {
+    private func useNewestVersion() throws(JournalError) {
         try connection.execute("PRAGMA user_version = \(Migrations.newest)")
         version = Migrations.newest
     }
 
     /// Deletes the entries from `from` on, and shortens the segments that listed them.
-    func truncate(_ group: Replica, from: LogIndex) throws(JournalError) {
+    func truncate(_ group: StoredGroup, from: LogIndex) throws(JournalError) {
         precondition(
             from > group.commit && from > group.base.index && from >= group.first,
             "group \(group.group): truncation from \(from) at or below commit \(group.commit), checkpoint \(group.base.index)"
@@ -120,14 +121,14 @@ extension JournalFile {
         while let segment = try log.lastSegment(replica), segment.end > from {
             let kept = max(0, from - segment.first)
             for position in segment.positions[kept...] { try deleteRow(position, of: replica) }
-            try mend(segment, keeping: 0..<kept)
+            try rewrite(segment, keeping: 0..<kept)
         }
         group.last = try point(at: from.previous, in: group)
     }
 
     /// Shortens a segment's row to a part of its entries.
-    func mend(_ segment: Segment, keeping kept: Range<Int>) throws(JournalError) {
-        log.forget()
+    func rewrite(_ segment: Segment, keeping kept: Range<Int>) throws(JournalError) {
+        log.dropCache()
         if kept.isEmpty {
             statements.deleteSegment.bind(1, segment.id)
             return try statements.deleteSegment.run()
@@ -150,11 +151,11 @@ extension JournalFile {
     }
 
     /// The position of the entry at `index`, which the group must have, or of what precedes its first entry.
-    func point(at index: LogIndex, in group: Replica) throws(JournalError) -> LogPoint {
+    private func point(at index: LogIndex, in group: StoredGroup) throws(JournalError) -> LogPoint {
         if index == group.base.index { return group.base }
         if index == group.beforeFirst.index { return group.beforeFirst }
         guard let replica = group.replica, let entry = try log.entry(replica, index) else {
-            throw .corrupt(path, "entry \(index) of \(group.descriptor.shardName) is missing")
+            throw .corrupt(path, "entry \(index) of \(group.name) is missing")
         }
         return LogPoint(entry)
     }
@@ -173,19 +174,19 @@ extension JournalFile {
         flushedThrough = nextPosition - 1
         fileRowChanged = true
     }
-}
 
-extension JournalFile {
+    // MARK: Checkpoints
+
     /// Writes what changed since the group's last checkpoint. Ignored if a newer one exists.
-    func writeCheckpoint(_ group: Replica, _ point: SnapshotPoint, _ state: ShardCheckpoint) throws(JournalError) {
-        precondition(state.index == point.index, "a checkpoint of \(state.index) stands at \(point.index)")
+    func writeCheckpoint(_ group: StoredGroup, _ point: SnapshotPoint, _ state: ShardCheckpoint) throws(JournalError) {
+        precondition(state.index == point.index, "a checkpoint of \(state.index) was given for entry \(point.index)")
         precondition(
             point.index <= group.last.index,
             "group \(group.group): checkpoint \(point.index) is after the last entry \(group.last.index)")
         guard point.index >= group.base.index, let replica = group.replica else { return }
         let entry = try self.point(at: point.index, in: group)
         guard entry == LogPoint(point) else {
-            throw .failed(path, "\(group.descriptor.shardName): checkpoint \(point.index) is not of this log")
+            throw .failed(path, "\(group.name): checkpoint \(point.index) is not of this log")
         }
         try write(state, of: replica)
         try CheckpointRow(point, state).write(replica, with: statements.replaceCheckpoint)
@@ -197,7 +198,7 @@ extension JournalFile {
     }
 
     /// Writes a part of a peer's checkpoint under a new replica number, which belongs to no group yet.
-    func stage(_ group: Replica, _ part: ShardCheckpoint?) throws(JournalError) {
+    func stage(_ group: StoredGroup, _ part: ShardCheckpoint?) throws(JournalError) {
         guard let part else {
             if staged.removeValue(forKey: group.group) != nil { hasDiscards = true }
             return
@@ -212,14 +213,14 @@ extension JournalFile {
 
     /// Replaces the group's log and state by a peer's checkpoint; `reclaim` deletes the old rows later. Ignored if
     /// entries beyond it are known to be committed.
-    func install(_ group: Replica, _ point: SnapshotPoint, _ state: ShardCheckpoint) throws(JournalError) {
-        precondition(state.index == point.index, "a checkpoint of \(state.index) stands at \(point.index)")
+    func install(_ group: StoredGroup, _ point: SnapshotPoint, _ state: ShardCheckpoint) throws(JournalError) {
+        precondition(state.index == point.index, "a checkpoint of \(state.index) was given for entry \(point.index)")
         let parts = staged.removeValue(forKey: group.group)
         if parts != nil { hasDiscards = true }
         guard point.index > group.base.index, point.index >= group.commit, let old = group.replica else { return }
         try discard(old)
         // The peer may have erased entities that the old rows still contain.
-        hasDiscardedTraces = true
+        discardsHaveErasedData = true
         if let parts { try connection.execute("DELETE FROM discards WHERE replica = \(parts)") }
         let fresh = parts ?? freshReplica()
         group.startLog(fresh, after: LogPoint(point))
@@ -231,7 +232,7 @@ extension JournalFile {
     }
 
     /// Drops the entries that the checkpoint replaces. `reclaim` deletes them a few at a time.
-    func trim(_ group: Replica, before: LogIndex) throws(JournalError) {
+    func trim(_ group: StoredGroup, before: LogIndex) throws(JournalError) {
         precondition(
             before <= group.base.index.next,
             "group \(group.group): trimmed before \(before), the newest checkpoint is \(group.base.index)")

@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastMigrations
 import HoldfastPrimitives
 
+/// Creates, checks and opens the file.
 extension JournalFile {
     /// SQLite's `application_id` of a journal: "Hold".
     static let applicationID: Int64 = 0x486F_6C64
@@ -17,14 +18,15 @@ extension JournalFile {
     public static func open(directory: String, options: JournalOptions = JournalOptions()) throws(JournalError)
         -> JournalFile
     {
-        do throws(JournalError) { return try openOnce(directory, options) } catch {
+        do throws(JournalError) { return try lockAndOpen(directory, options) } catch {
             throw error.explained(
                 by: options.files.freeBytes(directory) ?? options.files.freeBytes(LocalFileSystem.parent(of: directory))
             )
         }
     }
 
-    private static func openOnce(_ directory: String, _ options: JournalOptions) throws(JournalError) -> JournalFile {
+    private static func lockAndOpen(_ directory: String, _ options: JournalOptions) throws(JournalError) -> JournalFile
+    {
         let path = directory + "/" + fileName
         KillPoint.watchWrites()
         if !options.createsFile, options.files.size(path) == nil { throw .notFound(path) }
@@ -36,7 +38,7 @@ extension JournalFile {
             }
             try create(path, in: directory, options)
         }
-        // SQLite's index of the WAL, which all who read the journal have in memory.
+        // SQLite's index of the WAL, which every connection maps into memory.
         if options.vfs == nil { JournalFolder.makeFileWrittenInPlace(path + "-shm") }
         try inspect(path, options)
         if let problem = WALNote.problem(wal: path + "-wal", lock.noteFound, options.files) {
@@ -48,7 +50,7 @@ extension JournalFile {
         try JournalSchema.migrate(connection)
         try JournalSchema.updateViews(connection)
         var row = try FileRow.read(connection)
-        try begin(&row, options.process, connection)
+        try recordStart(&row, options.process, connection)
         KillPoint.pass(.opened)
         return try JournalFile(
             directory: directory, path: path, options: options, connection: connection, lock: lock, row: row)
@@ -58,8 +60,7 @@ extension JournalFile {
     /// means damage, never a new node.
     private static func create(_ path: String, in directory: String, _ options: JournalOptions) throws(JournalError) {
         let draft = path + ".new"
-        let leftovers = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
-        for leftover in leftovers { options.files.remove(leftover) }
+        options.files.removeDatabase(draft)
         do throws(JournalError) {
             let connection = try Connection(path: draft, access: .create, vfs: options.vfs)
             defer { connection.close() }
@@ -74,11 +75,10 @@ extension JournalFile {
                 nextReplica: 1, flushedThrough: 0, createdAt: wallMilliseconds())
             try row.write(connection.prepare(FileRow.replace))
             // In WAL mode from the start: a kill during a change of mode would leave a rollback journal.
-            let mode = try connection.text("PRAGMA journal_mode = WAL")
-            guard mode == "wal" else { throw .cannotWrite(path, "SQLite gives it journal mode \(mode ?? "none")") }
+            try connection.setJournalMode("wal")
             connection.setKeepsWAL(false)
         } catch {
-            for leftover in leftovers { options.files.remove(leftover) }
+            options.files.removeDatabase(draft)
             throw error
         }
         KillPoint.pass(.birth)
@@ -87,7 +87,8 @@ extension JournalFile {
     }
 
     /// Counts the start and stores the process's id.
-    private static func begin(_ row: inout FileRow, _ process: UniqueID, _ connection: Connection) throws(JournalError)
+    private static func recordStart(_ row: inout FileRow, _ process: UniqueID, _ connection: Connection)
+        throws(JournalError)
     {
         try connection.execute("BEGIN IMMEDIATE")
         row.identity.starts = try StartRow.history(connection, count: row.identity.starts.count)
@@ -99,7 +100,7 @@ extension JournalFile {
 
     /// Refuses files that this program must not open for writing, without changing them.
     static func inspect(_ path: String, _ options: JournalOptions, forWriting: Bool = true) throws(JournalError) {
-        _ = try look(path, options, forWriting ? .readOnly : Connection.readingAccess(path, options.files))
+        _ = try checkedVersion(path, options, forWriting ? .readOnly : Connection.readingAccess(path, options.files))
         guard !forWriting || options.files.isWritable(path) else {
             throw .cannotWrite(path, "the file is read-only for this user")
         }
@@ -114,13 +115,13 @@ extension JournalFile {
         let path = directory + "/" + fileName
         guard options.files.size(path) != nil else { throw .notFound(path) }
         // A running node always has a WAL beside its file.
-        return try look(path, options, options.files.size(path + "-wal") == nil ? .immutable : .readOnly)
+        return try checkedVersion(path, options, options.files.size(path + "-wal") == nil ? .immutable : .readOnly)
     }
 
     /// The newest schema version that this program knows.
     public static var newestSchema: Int { Migrations.newest }
 
-    private static func look(_ path: String, _ options: JournalOptions, _ access: Connection.Access)
+    private static func checkedVersion(_ path: String, _ options: JournalOptions, _ access: Connection.Access)
         throws(JournalError) -> Int
     {
         guard options.files.size(path) != 0 else { throw .notADatabase(path, "the file is empty") }

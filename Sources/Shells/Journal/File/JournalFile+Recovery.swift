@@ -4,6 +4,7 @@ import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
 
+/// Reads what a node needs when it starts.
 extension JournalFile {
     /// Reads groups, checkpoints, sessions, and the entries after each checkpoint, whose checksum chains it verifies.
     /// Entity states and request keys are loaded later. Call it once, before the first write.
@@ -34,14 +35,14 @@ extension JournalFile {
     /// What recovery has read of each replica so far.
     private struct Recovering {
         final class Group {
-            let replica: Replica
-            var checkpoint = CheckpointRow(birth: .none)
+            let replica: StoredGroup
+            var checkpoint = CheckpointRow(initial: .none)
             var sessions: [SessionRow] = []
             /// Entries after the checkpoint that were written before the last flush of positions.
             var flushed: [Entry] = []
             var tail: [Entry] = []
 
-            init(_ replica: Replica) { self.replica = replica }
+            init(_ replica: StoredGroup) { self.replica = replica }
 
             var recovered: RecoveredGroup {
                 RecoveredGroup(
@@ -95,7 +96,7 @@ extension JournalFile {
         let session = try connection.prepare("SELECT \(StateRows.sessionColumns) FROM sessions")
         while try session.step() {
             guard let group = recovering.groups[session.integer(0)] else { continue }
-            group.sessions.append(try StateRows.session(session, path: path).session)
+            group.sessions.append(try StateRows.session(session, path: path))
         }
     }
 
@@ -122,28 +123,29 @@ extension JournalFile {
         while try row.step() {
             let number = row.integer(0)
             let position = row.integer(JournalRow.columnCount)
-            let place = LogIndex(row.unsigned(1))
+            let logIndex = LogIndex(row.unsigned(1))
             let hash = row.isNull(6) ? 0 : JournalRow.entityHash(row.borrowed(6))
             if let group = recovering.groups[number] {
                 // Before the first entry there may be trimmed ones that are not deleted yet.
-                guard recovering.ends[number].map({ $0 == place }) ?? (place <= group.replica.first) else {
+                guard recovering.ends[number].map({ $0 == logIndex }) ?? (logIndex <= group.replica.first) else {
                     throw .corrupt(
                         path,
-                        "row \(position) is entry \(place) of \(group.replica.descriptor.shardName), which does not follow the one "
+                        "row \(position) is entry \(logIndex) of \(group.replica.name), which does not follow the one "
                             + "before it")
                 }
-                if place > group.checkpoint.point.index {
+                if logIndex > group.checkpoint.point.index {
                     guard let entry = JournalRow.entry(row) else {
                         throw .corrupt(path, "row \(position) of table `journal` holds no entry")
                     }
                     group.tail.append(entry)
                 }
-            } else if let end = recovering.ends[number], place != end {
-                throw .corrupt(path, "row \(position) is entry \(place) of the retired replica \(number), not \(end)")
+            } else if let end = recovering.ends[number], logIndex != end {
+                throw .corrupt(
+                    path, "row \(position) is entry \(logIndex) of the retired replica \(number), not \(end)")
             }
-            guard place.rawValue < 1 << 62 else { throw .corrupt(path, "row \(position) has index \(place)") }
-            recovering.ends[number] = place.next
-            index.append(number, at: place, positions: position..<position + 1, hashes: [hash])
+            guard logIndex.rawValue < 1 << 62 else { throw .corrupt(path, "row \(position) has index \(logIndex)") }
+            recovering.ends[number] = logIndex.next
+            index.append(number, at: logIndex, positions: position..<position + 1, hashes: [hash])
             rowsSinceFlush += 1
         }
     }
@@ -167,26 +169,26 @@ extension JournalFile {
             }
         }
         wanted.sort { $0.position < $1.position }
-        for (position, number, place) in wanted {
-            guard let entry = try log.entry(number, place, at: position) else {
+        for (position, number, logIndex) in wanted {
+            guard let entry = try log.entry(number, logIndex, at: position) else {
                 throw .corrupt(
-                    path, "row \(position) of table `journal`, entry \(place) of replica \(number), is missing")
+                    path, "row \(position) of table `journal`, entry \(logIndex) of replica \(number), is missing")
             }
             recovering.groups[number]!.flushed.append(entry)
         }
-        log.forget()
+        log.dropCache()
     }
 
     /// Verifies a group's checksum chain and checks its log against its other rows.
     private func check(_ recovering: inout Recovering, _ number: Int64) throws(JournalError) {
         let found = recovering.groups[number]!
         let group = found.replica
-        let name = group.descriptor.shardName
+        let name = group.name
         var last = group.base
         for entries in [found.flushed, found.tail] {
             for entry in entries {
                 guard entry.index == last.index.next, entry.term >= last.term, entry.follows(last.checksum) else {
-                    throw .corrupt(path, "the checksum of entry \(entry.index) of \(name) is wrong")
+                    throw .wrongChecksum(path, entry.index, of: group)
                 }
                 last = LogPoint(entry)
             }

@@ -13,17 +13,17 @@ public final class JournalFile {
     let path: String
     let options: JournalOptions
     let connection: Connection
-    let statements: Statements
+    let statements: WriterStatements
     /// The positions of the newest rows' entries; shared with readers.
     let index: PositionIndex
     let log: LogLookup
     let lock: FolderLock
 
     public internal(set) var identity: FileIdentity
-    var createdAt: Int64
+    private let createdAt: Int64
 
     /// Every group that has a row, retired ones included. Filled by `recover`.
-    var replicas: [GroupID: Replica] = [:]
+    var replicas: [GroupID: StoredGroup] = [:]
     var hasRecovered = false
     var nextReplica: Int64
     var nextPosition: Int64 = 1
@@ -33,10 +33,10 @@ public final class JournalFile {
     var hashes: [UInt32] = []
 
     /// Groups whose rows the current transaction must write.
-    var touched: [Replica] = []
+    private var touched: [StoredGroup] = []
     var fileRowChanged = false
     /// Groups whose commit index is newer than the one in their row, and since when.
-    var committed: [Replica] = []
+    private var committed: [StoredGroup] = []
     var committedSince: Int64 = 0
 
     /// How many of the WAL's frames are already in the database.
@@ -45,10 +45,10 @@ public final class JournalFile {
     var walSalt: UInt64?
     var hasDiscards = true
     /// Whether the WAL may still contain erased data.
-    var hasTraces = false
+    var walHasErasedData = false
     /// Whether rows that `reclaim` has yet to delete may contain erased data. True at the start, as a killed process
     /// may have erased something just before.
-    var hasDiscardedTraces: Bool
+    var discardsHaveErasedData: Bool
     /// When `wipeWAL` last ran.
     var wipeTried: Int64 = 0
     /// Replicas that hold parts of incoming checkpoints. Listed in `discards` until they are installed, so that a
@@ -71,14 +71,14 @@ public final class JournalFile {
         self.connection = connection
         self.lock = lock
         version = try connection.userVersion()
-        statements = try Statements(connection)
+        statements = try WriterStatements(connection)
         index = PositionIndex()
         log = try LogLookup(connection, index)
         identity = row.identity
         createdAt = row.createdAt
         nextReplica = row.nextReplica
         flushedThrough = row.flushedThrough
-        hasDiscardedTraces = identity.starts.count > 1
+        discardsHaveErasedData = identity.starts.count > 1
         watch = FolderWatch(path: path, directory: directory, options.files)
     }
 
@@ -112,57 +112,9 @@ public final class JournalFile {
         if let failure { throw failure }
         precondition(hasRecovered, "the journal is written before it is recovered")
     }
-}
 
-/// The writer's state of one group. A class, so that each operation looks it up once and changes it in place.
-final class Replica {
-    var descriptor: GroupDescriptor
-    /// Nil for a retired group.
-    var replica: Int64?
-    var term = Term.zero
-    var vote: NodeID?
-    var commit = LogIndex.zero
-    /// The commit index in the group's row.
-    var writtenCommit = LogIndex.zero
-    /// The oldest entry that is kept, and the position before it.
-    var first = LogIndex(1)
-    var beforeFirst = LogPoint.zero
-    var base = LogPoint.zero
-    var last = LogPoint.zero
-    /// The greatest position at which an earlier replica's log ended.
-    var promised: LogPosition?
-    var isTouched = false
-    var isCommitNoted = false
+    // MARK: Writing
 
-    init(_ descriptor: GroupDescriptor) { self.descriptor = descriptor }
-
-    var group: GroupID { descriptor.group }
-
-    /// Starts an empty log after `point` under a new replica number.
-    func startLog(_ number: Int64, after point: LogPoint) {
-        replica = number
-        first = point.index.next
-        beforeFirst = point
-        base = point
-        last = point
-    }
-}
-
-/// An entry's index and term, and the checksum of the log up to it.
-struct LogPoint: Hashable {
-    var index: LogIndex
-    var term: Term
-    var checksum: UInt64
-
-    static let zero = LogPoint(index: .zero, term: .zero, checksum: 0)
-}
-
-extension LogPoint {
-    init(_ entry: Entry) { self.init(index: entry.index, term: entry.term, checksum: entry.checksum) }
-    init(_ point: SnapshotPoint) { self.init(index: point.index, term: point.term, checksum: point.checksum) }
-}
-
-extension JournalFile {
     /// Writes batches as one transaction with one flush. On return all of them are durable.
     ///
     /// - Throws: `.blocked` and `.full` before anything was written, so the same batches can be written again. Any
@@ -265,7 +217,7 @@ extension JournalFile {
     }
 
     /// This node's replica of a group. Traps if there is none.
-    func active(_ group: GroupID) -> Replica {
+    func active(_ group: GroupID) -> StoredGroup {
         guard let replica = replicas[group], replica.replica != nil else {
             preconditionFailure("the journal has no replica of group \(group)")
         }
@@ -273,7 +225,7 @@ extension JournalFile {
     }
 
     /// Marks the group's row to be written at the end of the transaction.
-    func touch(_ group: Replica) {
+    func touch(_ group: StoredGroup) {
         if !group.isTouched {
             group.isTouched = true
             touched.append(group)
@@ -292,7 +244,7 @@ extension JournalFile {
         for case .commit(let group, let index) in batch.operations { noteCommit(active(group), index) }
     }
 
-    private func noteCommit(_ group: Replica, _ index: LogIndex) {
+    private func noteCommit(_ group: StoredGroup, _ index: LogIndex) {
         precondition(index <= group.last.index, "group \(group.group): commit \(index) is after \(group.last.index)")
         guard index > group.commit else { return }
         group.commit = index
@@ -311,8 +263,57 @@ extension JournalFile {
     }
 }
 
+/// The writer's state of one group. A class, so that each operation looks it up once and changes it in place.
+final class StoredGroup {
+    var descriptor: GroupDescriptor
+    /// Nil for a retired group.
+    var replica: Int64?
+    var term = Term.zero
+    var vote: NodeID?
+    var commit = LogIndex.zero
+    /// The commit index in the group's row.
+    var writtenCommit = LogIndex.zero
+    /// The oldest entry that is kept, and the position before it.
+    var first = LogIndex(1)
+    var beforeFirst = LogPoint.zero
+    var base = LogPoint.zero
+    var last = LogPoint.zero
+    /// The greatest position at which an earlier replica's log ended.
+    var promised: LogPosition?
+    var isTouched = false
+    var isCommitNoted = false
+
+    init(_ descriptor: GroupDescriptor) { self.descriptor = descriptor }
+
+    var group: GroupID { descriptor.group }
+    var name: String { descriptor.shardName }
+
+    /// Starts an empty log after `point` under a new replica number.
+    func startLog(_ number: Int64, after point: LogPoint) {
+        replica = number
+        first = point.index.next
+        beforeFirst = point
+        base = point
+        last = point
+    }
+}
+
+/// An entry's index and term, and the checksum of the log up to it.
+struct LogPoint: Hashable {
+    var index: LogIndex
+    var term: Term
+    var checksum: UInt64
+
+    static let zero = LogPoint(index: .zero, term: .zero, checksum: 0)
+}
+
+extension LogPoint {
+    init(_ entry: Entry) { self.init(index: entry.index, term: entry.term, checksum: entry.checksum) }
+    init(_ point: SnapshotPoint) { self.init(index: point.index, term: point.term, checksum: point.checksum) }
+}
+
 /// The writer's prepared statements.
-struct Statements {
+struct WriterStatements {
     let begin: Statement
     let commit: Statement
     let insertEntry: Statement

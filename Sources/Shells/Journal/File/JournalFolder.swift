@@ -31,13 +31,13 @@ public final class JournalFolder {
     /// How many bytes this user may still write to the file system of `path`; nil if that is unknown.
     public static func freeBytes(at path: String) -> UInt64? { LocalFileSystem().freeBytes(path) }
 
-    /// Makes an empty file for what is kept in memory too, unless there is a file already.
+    /// Creates an empty file that will be mapped into memory, unless it exists.
     ///
-    /// btrfs needs new space for each page that it writes again, and ends a process that stores into such memory on a full
-    /// disk. A file that it writes in place needs none: from Linux 6.16 on for memory, before for `write`.
+    /// btrfs needs new space for every page that it rewrites, and on a full disk ends a process that writes to such
+    /// memory. Files without copy-on-write need none: for mapped memory since Linux 6.16, for `write` before.
     public static func makeFileWrittenInPlace(_ path: String) { holdfast_make_file_written_in_place(path) }
 
-    /// Whose file it says it is; nil if it cannot be read any more.
+    /// The journal's identity; nil if it is unreadable.
     public func identity() -> FileIdentity? {
         do throws(JournalError) {
             let connection = try Connection(path: path + "/" + JournalFile.fileName, access: .readOnly)
@@ -50,7 +50,7 @@ public final class JournalFolder {
 
     /// Renames the folder durably. Its contents stay the same.
     public func move(to other: String) throws(JournalError) {
-        guard files.size(other) == nil else { throw .cannotWrite(other, "there is something of that name already") }
+        guard files.size(other) == nil else { throw .cannotWrite(other, "it exists already") }
         try files.rename(path, to: other)
         try files.flushFolder(LocalFileSystem.parent(of: path))
     }
@@ -132,15 +132,6 @@ final class FolderLock {
     }
 }
 
-/// Identifies a file and its length.
-struct FileMark: Hashable, Sendable {
-    var device: UInt64
-    var inode: UInt64
-    var bytes: Int
-
-    func isSameFile(as other: FileMark) -> Bool { device == other.device && inode == other.inode }
-}
-
 /// Notices when the files of an open journal are deleted, moved, replaced or shortened. Writes to them still succeed
 /// then, but are gone after a restart.
 ///
@@ -151,7 +142,7 @@ struct FolderWatch {
     private let database: String
     private let wal: String
     /// The files as they were when the journal was opened, including the WAL's index and the lock file.
-    private let marks: [(path: String, mark: FileMark)]
+    private let opened: [(path: String, status: FileStatus)]
     /// The greatest length of the database seen so far.
     private var databaseBytes: Int
     /// The WAL's salt and length when it was last found complete.
@@ -165,8 +156,8 @@ struct FolderWatch {
         database = root + path
         wal = database + "-wal"
         let names = [database, wal, database + "-shm", folder + "/lock"]
-        marks = names.compactMap { name in files.mark(name).map { (name, $0) } }
-        databaseBytes = files.mark(database)?.bytes ?? 0
+        opened = names.compactMap { name in files.status(name).map { (name, $0) } }
+        databaseBytes = files.status(database)?.bytes ?? 0
     }
 
     /// The pause before a second look, as another program may be changing the files legitimately.
@@ -177,23 +168,23 @@ struct FolderWatch {
         // SQLite's length of the WAL and the file's are read one after the other. In between, another program may copy
         // the WAL and start it over.
         for _ in 0..<3 {
-            guard let problem = look(connection, files) else { return nil }
+            guard let problem = check(connection, files) else { return nil }
             if problem.isFinal { return problem.text }
             sleepMilliseconds(Self.pauseMilliseconds)
         }
-        return look(connection, files)?.text
+        return check(connection, files)?.text
     }
 
-    private mutating func look(_ connection: Connection, _ files: any FileSystem) -> (text: String, isFinal: Bool)? {
-        var (database, file): (FileMark?, FileMark?)
-        for (path, mark) in marks {
-            guard let found = files.mark(path) else { return ("\(name(path)) is not there any more", true) }
-            guard found.isSameFile(as: mark) else { return ("\(name(path)) is another file now", true) }
+    private mutating func check(_ connection: Connection, _ files: any FileSystem) -> (text: String, isFinal: Bool)? {
+        var (database, file): (FileStatus?, FileStatus?)
+        for (path, status) in opened {
+            guard let found = files.status(path) else { return ("\(name(path)) no longer exists", true) }
+            guard found.isSameFile(as: status) else { return ("\(name(path)) was replaced by another file", true) }
             if path == self.database { database = found }
             if path == wal { file = found }
         }
-        guard let database = database ?? files.mark(self.database), let file = file ?? files.mark(wal) else {
-            return ("the journal's files are not there any more", true)
+        guard let database = database ?? files.status(self.database), let file = file ?? files.status(wal) else {
+            return ("the journal's files no longer exist", true)
         }
         guard let extent = connection.walExtent() else { return nil }
         // VACUUM makes the database smaller, with fewer pages.
@@ -203,14 +194,14 @@ struct FolderWatch {
         guard file.bytes >= extent.bytes else {
             return ("journal.db-wal has been shortened to \(file.bytes) bytes", false)
         }
-        if let problem = lookInside(extent, connection) { return (problem, false) }
+        if let problem = checkFrames(extent, connection) { return (problem, false) }
         databaseBytes = database.bytes
         known = extent
         return nil
     }
 
     /// A WAL that was cut and then written beyond the cut is long enough, but has zeros where frames were.
-    private func lookInside(_ extent: WALExtent, _ connection: Connection) -> String? {
+    private func checkFrames(_ extent: WALExtent, _ connection: Connection) -> String? {
         guard extent.frames > 0 else { return nil }
         // A failed read proves nothing.
         guard connection.walWord(at: WALExtent.saltInHeader) ?? extent.salt == extent.salt else {
@@ -228,59 +219,9 @@ struct FolderWatch {
     func error(_ problem: String) -> JournalError {
         JournalError(
             .failed,
-            "The folder \(folder) has changed under the running node: \(problem). Nothing more is acknowledged, as it would not be there "
-                + "after a restart; what was acknowledged before is in the files that the node had open, if they are kept somewhere, and on "
+            "The folder \(folder) has changed under the running node: \(problem). The node stops, as new writes would be lost "
+                + "at a restart. Acknowledged data is in the files that the node had open, if they still exist, and on "
                 + "the cluster's other nodes. If the folder was moved, move it back and start the node. If it is lost, "
                 + "start the node with an empty folder: it joins the cluster as a new member.")
-    }
-}
-
-/// How far the WAL goes according to its index, which SQLite keeps in shared memory.
-struct WALExtent {
-    /// Eight bytes that stand in the WAL's header and in each of its frames.
-    var salt: UInt64
-    /// The number of committed frames.
-    var frames: Int
-    /// The database's number of pages after the newest transaction.
-    var pages: Int
-
-    static let saltInHeader = 16
-    static let saltInFrame = 8
-    static func offset(ofFrame number: Int) -> Int { 32 + number * (JournalFile.pageBytes + 24) }
-
-    /// The least length that the file must have.
-    var bytes: Int { frames == 0 ? 0 : Self.offset(ofFrame: frames) }
-}
-
-extension Connection {
-    /// Nil before the first transaction.
-    ///
-    /// Read from the index that SQLite has already mapped. Opening the file here would drop SQLite's locks on it when
-    /// it is closed.
-    /// - SeeAlso: https://www.sqlite.org/walformat.html#the_wal_index_header
-    func walExtent() -> WALExtent? {
-        guard let file = Self.file(of: handle), let methods = file.pointee.pMethods, methods.pointee.iVersion >= 2,
-            let map = methods.pointee.xShmMap
-        else { return nil }
-        var region: UnsafeMutableRawPointer?
-        guard map(file, 0, 32_768, 0, &region) == SQLITE_OK, let region = UnsafeMutableRawPointer(mutating: region)
-        else { return nil }
-        let header = UnsafeRawPointer(region)
-        return WALExtent(
-            salt: header.load(fromByteOffset: 32, as: UInt64.self),
-            frames: Int(header.load(fromByteOffset: 16, as: UInt32.self)),
-            pages: Int(header.load(fromByteOffset: 20, as: UInt32.self)))
-    }
-
-    /// `SQLITE_IOERR_SHORT_READ`, which Swift does not import.
-    private static let shortRead = SQLITE_IOERR | 2 << 8
-
-    /// Reads eight bytes of the WAL through SQLite's own descriptor: zeros beyond its end, nil if the read fails.
-    fileprivate func walWord(at offset: Int) -> UInt64? {
-        guard let file = Self.file(of: handle, SQLITE_FCNTL_JOURNAL_POINTER), let methods = file.pointee.pMethods
-        else { return nil }
-        var word: UInt64 = 0
-        let result = methods.pointee.xRead(file, &word, Int32(MemoryLayout.size(ofValue: word)), Int64(offset))
-        return result == SQLITE_OK || result == Self.shortRead ? word : nil
     }
 }

@@ -4,6 +4,7 @@ public import HoldfastPrimitives
 import HoldfastRaft
 public import HoldfastShards
 
+/// Reads events: an entity's history, a shard's feed, and the entries that an erasure must overwrite.
 extension JournalReader {
     /// An entity's committed events with revisions above `after`, oldest first, at most `limit`.
     ///
@@ -37,7 +38,7 @@ extension JournalReader {
             let run = index.run(replica)
             for place in walk.scans.indices where walk.scans[place].after > 0 {
                 walk.scans[place].from = max(
-                    walk.scans[place].from, try entrance(of: walk.scans[place], in: group, isWanted))
+                    walk.scans[place].from, try startIndex(of: walk.scans[place], in: group, isWanted))
             }
             let segment = try connection.prepare(
                 Segment.select + " WHERE replica = \(replica) AND first_index + count > ?1 ORDER BY first_index")
@@ -47,19 +48,24 @@ extension JournalReader {
                     segment.reset()
                     return walk.events
                 }
-                let listed = try Segment(segment, path: path)
-                try collect((listed.first, listed.positions, listed.hashes), in: group, &walk)
+                try collect(Segment(segment, path: path).run, in: group, &walk)
             }
-            if !walk.isDone, let run { try collect((run.first, run.positions, run.hashes), in: group, &walk) }
+            if !walk.isDone, let run { try collect(run, in: group, &walk) }
             return walk.events
         }
     }
 
     /// The last segment whose first entry of this entity holds an event of revision `after + 1` at most. Revisions only
     /// grow along the log, so earlier segments hold nothing above `after`.
-    private func entrance(_ isWanted: () -> Bool, of scan: EventScan, firsts: [LogIndex], in group: Replica)
-        throws(JournalError) -> LogIndex
+    private func startIndex(of scan: EventScan, in group: StoredGroup, _ isWanted: () -> Bool) throws(JournalError)
+        -> LogIndex
     {
+        let row = try connection.prepare(
+            "SELECT first_index FROM segments WHERE replica = \(group.replica ?? 0) AND first_index > ?1 ORDER BY first_index"
+        )
+        row.bind(1, scan.from.rawValue)
+        var firsts: [LogIndex] = []
+        while try row.step() { firsts.append(LogIndex(row.unsigned(0))) }
         var (low, high) = (-1, firsts.count)
         while high - low > 1, isWanted() {
             let middle = low + (high - low) / 2
@@ -74,20 +80,8 @@ extension JournalReader {
         return low < 0 ? .zero : firsts[low]
     }
 
-    private func entrance(of scan: EventScan, in group: Replica, _ isWanted: () -> Bool) throws(JournalError)
-        -> LogIndex
-    {
-        let row = try connection.prepare(
-            "SELECT first_index FROM segments WHERE replica = \(group.replica ?? 0) AND first_index > ?1 ORDER BY first_index"
-        )
-        row.bind(1, scan.from.rawValue)
-        var firsts: [LogIndex] = []
-        while try row.step() { firsts.append(LogIndex(row.unsigned(0))) }
-        return try entrance(isWanted, of: scan, firsts: firsts, in: group)
-    }
-
     /// The revision of the entity's first event in the segment that begins at `first`; nil if there is none.
-    private func firstRevision(in first: LogIndex, of scan: EventScan, in group: Replica) throws(JournalError)
+    private func firstRevision(in first: LogIndex, of scan: EventScan, in group: StoredGroup) throws(JournalError)
         -> UInt64?
     {
         let row = try connection.prepare(Segment.select + " WHERE replica = \(group.replica ?? 0) AND first_index = ?1")
@@ -99,7 +93,7 @@ extension JournalReader {
             let index = segment.first + offset
             guard index > group.first, let replica = group.replica,
                 let entry = try log.entry(replica, index, at: segment.positions[offset]),
-                let before = try point(before: offset, of: (segment.first, segment.positions), in: group),
+                let before = try point(before: offset, of: segment.run, in: group),
                 entry.follows(before.checksum), entry.type == .record
             else { continue }  // If the walk reads a damaged entry, it reports it.
             guard let record = try? EntryRecord(encoded: entry.payload), record.entity == scan.entity,
@@ -112,7 +106,7 @@ extension JournalReader {
     }
 
     /// The position before an entry of a run.
-    private func point(before offset: Int, of run: (first: LogIndex, positions: [Int64]), in group: Replica)
+    private func point(before offset: Int, of run: PositionIndex.Run, in group: StoredGroup)
         throws(JournalError) -> LogPoint?
     {
         let index = run.first + offset
@@ -122,7 +116,7 @@ extension JournalReader {
 
     /// Collects the entities' events from these entries.
     private func collect(
-        _ run: (first: LogIndex, positions: [Int64], hashes: [UInt32]), in group: Replica, _ walk: inout EventWalk
+        _ run: PositionIndex.Run, in group: StoredGroup, _ walk: inout EventWalk
     ) throws(JournalError) {
         let start = walk.from > run.first ? walk.from - run.first : 0
         guard start < run.positions.count else { return }
@@ -138,7 +132,7 @@ extension JournalReader {
 
     /// Collects an entry's events if they are the entity's; true if the walk can end.
     private func collect(
-        _ offset: Int, of run: (first: LogIndex, positions: [Int64], hashes: [UInt32]), in group: Replica,
+        _ offset: Int, of run: PositionIndex.Run, in group: StoredGroup,
         _ scan: inout EventScan
     ) throws(JournalError) -> Bool {
         let index = run.first + offset
@@ -146,10 +140,10 @@ extension JournalReader {
         if index < max(group.first, scan.from) || scan.events.last.map({ index <= $0.index }) ?? false { return false }
         guard index <= max(group.commit, scan.committed) else { return true }
         guard let entry = try log.entry(group.replica!, index, at: run.positions[offset]),
-            let before = try point(before: offset, of: (run.first, run.positions), in: group)
+            let before = try point(before: offset, of: run, in: group)
         else { return true }
         guard entry.follows(before.checksum) else {
-            throw .corrupt(path, "the checksum of entry \(index) of \(group.descriptor.shardName) is wrong")
+            throw .wrongChecksum(path, index, of: group)
         }
         // An entry that is not a record holds no events.
         guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload), record.entity == scan.entity
@@ -159,7 +153,7 @@ extension JournalReader {
             if revision > scan.after {
                 scan.add(
                     StoredEvent(
-                        position: run.positions[offset], shard: group.descriptor.shardName, index: index,
+                        position: run.positions[offset], shard: group.name, index: index,
                         term: entry.term, entity: scan.entity, revision: revision, event: event,
                         version: record.details?.version ?? 1, request: record.request, caller: record.caller,
                         recordedAt: record.recordedAt))
@@ -169,6 +163,104 @@ extension JournalReader {
         }
         return false
     }
+
+    // MARK: Feeds
+
+    /// A shard's events from a position on, in log order, as an encoded `FeedPage`.
+    ///
+    /// - Parameters:
+    ///   - through: the last entry to read; it must be committed.
+    ///   - form: the form in which to show events; nil: as they are stored.
+    /// - Throws: `.corrupt` if an entry's checksum is wrong.
+    /// - Complexity: the entries of the returned events; with a filter that matches few events,
+    ///   `EventSelection.pageBytesMax` bytes of entries.
+    package func feed(_ id: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventForm? = nil)
+        throws(JournalError) -> [UInt8]
+    {
+        let start: LogPlace
+        switch selection.start {
+        case .after(let place): start = place
+        case .oldest, .end: start = try placeBeforeFirst(of: id)
+        }
+        // Every shard of a kind is asked for a share of the page, so long events make short pages.
+        let bytesMax =
+            selection.types.isEmpty
+            ? min(EventSelection.pageBytesMax, max(1, Int(selection.limit)) * Self.entryBytes)
+            : EventSelection.pageBytesMax
+        var walk = FeedWalk(selection, from: start, as: form)
+        var bytes = 0
+        let term = try forEachEntry(id, from: start.index.next, through: through) { entry in
+            walk.take(entry)
+            bytes += entry.payload.count
+            return !walk.isFull && bytes < bytesMax
+        }
+        guard let term else {
+            let oldest = try placeBeforeFirst(of: id)
+            // Only events before the log's start can have been trimmed.
+            return FeedPage(through: oldest, isLast: false, standing: start.index < oldest.index ? .trimmed : .otherLog)
+                .encoded()
+        }
+        guard term == start.term else { return FeedPage(through: start, isLast: false, standing: .otherLog).encoded() }
+        return walk.encodedPage(through: through)
+    }
+
+    /// Larger than most entries.
+    private static let entryBytes = 512
+
+    private func placeBeforeFirst(of id: GroupID) throws(JournalError) -> LogPlace {
+        try reading { () throws(JournalError) in
+            let point = try group(id)?.beforeFirst
+            return LogPlace(index: point?.index ?? .zero, term: point?.term ?? .zero)
+        }
+    }
+
+    // MARK: Erasure
+
+    /// A shard's entries that name an entity, and their request keys.
+    ///
+    /// - Throws: `.corrupt` if an entry's checksum is wrong.
+    /// - Complexity: four bytes of hash per entry of the group, plus the entity's own entries.
+    public func traces(_ id: GroupID, of entity: [UInt8], through: LogIndex) throws(JournalError) -> ShardMachine.Traces
+    {
+        try reading(findsEntries: true) { () throws(JournalError) in
+            guard let group = try group(id), let replica = group.replica else {
+                return ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: .zero)
+            }
+            var traces = ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: group.first)
+            for (index, record) in try log.records(
+                of: entity, in: replica, group.first..<max(group.first, through.next))
+            {
+                traces.entries.append(index.rawValue)
+                if case .key(let key)? = record.request { traces.keys.append(key) }
+            }
+            // Keys outlive their trimmed entries.
+            let key = try connection.prepare(
+                "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1")
+            key.bindText(1, copying: entity)
+            while try key.step() { traces.keys.append(key.bytes(0)) }
+            return traces
+        }
+    }
+}
+
+/// An event as the journal stores it.
+public struct StoredEvent: Hashable, Sendable {
+    public var position: Int64
+    /// `counter/7`
+    public var shard: String
+    public var index: LogIndex
+    public var term: Term
+    public var entity: [UInt8]
+    /// The entity's revision after this event.
+    public var revision: UInt64
+    /// The event as JSON: `{"incremented":{"by":10}}`.
+    public var event: [UInt8]
+    /// The version of the kind's code that decided it.
+    public var version: UInt32
+    public var request: RequestID?
+    /// Who sent the command; nil if the node requires no authentication.
+    public var caller: String?
+    public var recordedAt: WallTime
 }
 
 /// Selects an entity's events: at most `limit`, with revisions above `after`.
@@ -230,80 +322,48 @@ private struct EventScan {
     }
 }
 
-extension JournalReader {
-    /// A shard's events from a position on, in log order, as an encoded `FeedPage`.
-    ///
-    /// - Parameters:
-    ///   - through: the last entry to read; it must be committed.
-    ///   - form: the form in which to show events; nil: as they are stored.
-    /// - Throws: `.corrupt` if an entry's checksum is wrong.
-    /// - Complexity: the entries of the returned events; with a filter that matches few events,
-    ///   `EventSelection.pageBytesMax` bytes of entries.
-    package func feed(_ id: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventForm? = nil)
-        throws(JournalError) -> [UInt8]
-    {
-        let start: LogPlace
-        switch selection.start {
-        case .after(let place): start = place
-        case .oldest, .end: start = try placeBeforeFirst(of: id)
+/// Splits the text of a JSON array into the texts of its elements.
+enum JSONArray {
+    /// Empty if the text is not an array. Does not validate the elements: the node did so before it journaled them.
+    static func elements(_ text: [UInt8]) -> [[UInt8]] {
+        var elements: [[UInt8]] = []
+        var depth = 0
+        var isString = false
+        var start: Int?
+        var offset = 0
+        while offset < text.count {
+            let byte = text[offset]
+            if isString {
+                if byte == UInt8(ascii: "\\") { offset += 1 } else if byte == UInt8(ascii: "\"") { isString = false }
+            } else {
+                switch byte {
+                case UInt8(ascii: "\""):
+                    isString = true
+                    if depth == 1, start == nil { start = offset }
+                case UInt8(ascii: "["), UInt8(ascii: "{"):
+                    if depth == 1, start == nil { start = offset }
+                    depth += 1
+                case UInt8(ascii: "]"), UInt8(ascii: "}"):
+                    depth -= 1
+                    if depth == 0, let first = start { elements.append(trimmed(text[first..<offset])) }
+                    if depth <= 0 { return elements }
+                case UInt8(ascii: ",") where depth == 1:
+                    if let first = start { elements.append(trimmed(text[first..<offset])) }
+                    start = nil
+                case UInt8(ascii: " "), UInt8(ascii: "\n"), UInt8(ascii: "\r"), UInt8(ascii: "\t"): break
+                default:
+                    if depth == 0 { return [] }
+                    if depth == 1, start == nil { start = offset }
+                }
+            }
+            offset += 1
         }
-        // Every shard of a kind is asked for a share of the page, so long events make short pages.
-        let bytesMax =
-            selection.types.isEmpty
-            ? min(EventSelection.pageBytesMax, max(1, Int(selection.limit)) * Self.entryBytes)
-            : EventSelection.pageBytesMax
-        var walk = FeedWalk(selection, from: start, as: form)
-        var bytes = 0
-        let term = try forEachEntry(id, from: start.index.next, through: through) { entry in
-            walk.take(entry)
-            bytes += entry.payload.count
-            return !walk.isFull && bytes < bytesMax
-        }
-        guard let term else {
-            let oldest = try placeBeforeFirst(of: id)
-            // Only events before the log's start can have been trimmed.
-            return FeedPage(through: oldest, isLast: false, standing: start.index < oldest.index ? .trimmed : .otherLog)
-                .encoded()
-        }
-        guard term == start.term else { return FeedPage(through: start, isLast: false, standing: .otherLog).encoded() }
-        return walk.encodedPage(through: through)
+        return []
     }
 
-    /// Larger than most entries.
-    private static let entryBytes = 512
-
-    private func placeBeforeFirst(of id: GroupID) throws(JournalError) -> LogPlace {
-        try reading { () throws(JournalError) in
-            let point = try group(id)?.beforeFirst
-            return LogPlace(index: point?.index ?? .zero, term: point?.term ?? .zero)
-        }
-    }
-}
-
-extension JournalReader {
-    /// A shard's entries that name an entity, and their request keys.
-    ///
-    /// - Throws: `.corrupt` if an entry's checksum is wrong.
-    /// - Complexity: four bytes of hash per entry of the group, plus the entity's own entries.
-    public func traces(_ id: GroupID, of entity: [UInt8], through: LogIndex) throws(JournalError) -> ShardMachine.Traces
-    {
-        try reading(findsEntries: true) { () throws(JournalError) in
-            guard let group = try group(id), let replica = group.replica else {
-                return ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: .zero)
-            }
-            var traces = ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: group.first)
-            for (index, record) in try log.records(
-                of: entity, in: replica, group.first..<max(group.first, through.next))
-            {
-                traces.entries.append(index.rawValue)
-                if case .key(let key)? = record.request { traces.keys.append(key) }
-            }
-            // Keys outlive their trimmed entries.
-            let key = try connection.prepare(
-                "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1")
-            key.bindText(1, copying: entity)
-            while try key.step() { traces.keys.append(key.bytes(0)) }
-            return traces
-        }
+    private static func trimmed(_ slice: ArraySlice<UInt8>) -> [UInt8] {
+        var slice = slice
+        while let last = slice.last, last == 0x20 || last == 0x0A || last == 0x0D || last == 0x09 { slice.removeLast() }
+        return Array(slice)
     }
 }

@@ -1,7 +1,9 @@
+public import HoldfastEngine
 public import HoldfastPrimitives
 public import HoldfastRaft
 public import HoldfastShards
 
+/// Reads the state of checkpoints, for the engine and for peers, and the digests by which replicas are compared.
 extension JournalReader {
     /// Entity states and request keys as of the group's newest checkpoint, one result per request.
     ///
@@ -21,7 +23,7 @@ extension JournalReader {
             }
             return results
         }
-        try putEvents(into: &results, requests, id)
+        try loadEvents(into: &results, requests, id)
         return results
     }
 
@@ -30,7 +32,7 @@ extension JournalReader {
     private static let partBytesMax = 1 << 20
 
     /// Replaces states that must be rebuilt by their next events. If those are trimmed, the state stays.
-    private func putEvents(into results: inout [LoadResult], _ requests: [LoadRequest], _ id: GroupID)
+    private func loadEvents(into results: inout [LoadResult], _ requests: [LoadRequest], _ id: GroupID)
         throws(JournalError)
     {
         var wanted: [(place: Int, stored: StoredState, count: UInt64)] = []
@@ -62,11 +64,8 @@ extension JournalReader {
         var rest = found[...]
         while let first = rest.first {
             let same = rest.prefix { $0.version == first.version }
-            runs.append(
-                EventRun(
-                    [UInt8(ascii: "[")] + same.map(\.event).joined(separator: [UInt8(ascii: ",")]) + [
-                        UInt8(ascii: "]")
-                    ], of: first.version))
+            let events = same.map(\.event).joined(separator: ",".utf8)
+            runs.append(EventRun(Array("[".utf8) + events + "]".utf8, of: first.version))
             rest = rest.dropFirst(same.count)
         }
         return runs
@@ -106,7 +105,7 @@ extension JournalReader {
             while try entity.step() { state.entities.append(try StateRows.entity(entity, replica, path: path)) }
             let session = try connection.prepare(
                 "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
-            while try session.step() { state.sessions.append(try StateRows.session(session, path: path).session) }
+            while try session.step() { state.sessions.append(try StateRows.session(session, path: path)) }
             let key = try connection.prepare(
                 "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
             while try key.step() { state.keys.append(try StateRows.key(key, replica, path: path)) }
@@ -119,39 +118,89 @@ extension JournalReader {
         guard try row.step() else { throw .corrupt(path, "replica \(replica) has no checkpoint") }
         return try CheckpointRow.read(row, path: path).row
     }
-}
 
-/// A run of a group's log, read for a peer.
-public struct LoadedEntries: Hashable, Sendable {
-    /// The term of the entry before the first; zero before the log, nil if unknown.
-    public var previousTerm: Term?
-    /// Contiguous entries from the requested index on; empty if that entry is trimmed, truncated or not yet written.
-    public var entries: [Entry]
+    // MARK: Digests
 
-    public init(previousTerm: Term?, entries: [Entry]) {
-        self.previousTerm = previousTerm
-        self.entries = entries
+    /// Reads entries `from...through` from the disk and recomputes their checksums: at most `bytesMax` payload bytes,
+    /// but at least one entry.
+    ///
+    /// - Returns: the checksum that the last entry has; reports damage instead of throwing it.
+    public func digest(
+        _ id: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int
+    ) throws(JournalError) -> ReplicaDigest {
+        precondition(from > .zero, "entries from index 0 of group \(id)")
+        return try reading(findsEntries: true) { () throws(JournalError) in
+            guard let group = try group(id), let replica = group.replica,
+                let before = try start(of: from, in: group, replica)
+            else {
+                return ReplicaDigest(
+                    index: from.previous, checksum: 0, bytes: 0,
+                    damage: "entry \(from) or the one before it is not in the journal")
+            }
+            var digest = ReplicaDigest(index: before.index, checksum: before.checksum, bytes: 0)
+            while digest.index < through, digest.bytes < bytesMax {
+                let positions = try log.positions(
+                    replica, from: digest.index.next, limit: min(through - digest.index, 4_096))
+                for position in positions where digest.bytes < bytesMax && digest.damage == nil {
+                    take(position, of: replica, in: group, into: &digest)
+                }
+                if digest.damage != nil { break }
+                if positions.isEmpty {
+                    digest.damage = "entry \(digest.index.next) of \(group.name) is not in the journal"
+                    break
+                }
+            }
+            return digest
+        }
     }
-}
 
-/// An event as the journal stores it.
-public struct StoredEvent: Hashable, Sendable {
-    public var position: Int64
-    /// `counter/7`
-    public var shard: String
-    public var index: LogIndex
-    public var term: Term
-    public var entity: [UInt8]
-    /// The entity's revision after this event.
-    public var revision: UInt64
-    /// The event as JSON: `{"incremented":{"by":10}}`.
-    public var event: [UInt8]
-    /// The version of the kind's code that decided it.
-    public var version: UInt32
-    public var request: RequestID?
-    /// Who sent the command; nil if the node requires no authentication.
-    public var caller: String?
-    public var recordedAt: WallTime
+    /// Digests of a shard's states as of the newest checkpoint, in the order of entity ids, for some of the entities
+    /// after `entity`.
+    ///
+    /// - Returns: nothing if the newest checkpoint is not at `index`; 0 accepts any.
+    public func states(_ id: GroupID, at index: LogIndex, after entity: [UInt8]) throws(JournalError) -> StateDigests {
+        try reading { () throws(JournalError) in
+            guard let replica = try group(id)?.replica else { return StateDigests(index: .zero) }
+            var digests = StateDigests(index: try checkpointRow(replica).point.index)
+            guard index == .zero || index == digests.index else { return digests }
+            let row = try connection.prepare(
+                "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica) AND entity > ?1 ORDER BY entity"
+            )
+            row.bindText(1, copying: entity)
+            defer { row.reset() }
+            while try row.step() {
+                guard digests.add(try StateRows.entity(row, replica, path: path)) else { return digests }
+            }
+            digests.isLast = true
+            return digests
+        }
+    }
+
+    /// The position before the first entry, or of the checkpoint that replaces it. A trimmed shard without traffic has
+    /// no entry after its checkpoint, which is not damage.
+    private func start(of from: LogIndex, in group: StoredGroup, _ replica: Int64) throws(JournalError) -> LogPoint? {
+        if from == group.beforeFirst.index { return group.beforeFirst }
+        return from < group.first ? nil : try point(before: from, in: group, replica)
+    }
+
+    private func take(_ position: Int64, of replica: Int64, in group: StoredGroup, into digest: inout ReplicaDigest) {
+        let next = digest.index.next
+        do throws(JournalError) {
+            guard let entry = try log.entry(replica, next, at: position) else {
+                digest.damage = "row \(position) does not hold entry \(next) of \(group.name)"
+                return
+            }
+            guard entry.follows(digest.checksum) else {
+                digest.damage = "the checksum of entry \(next) of \(group.name) is wrong"
+                return
+            }
+            digest.index = next
+            digest.checksum = entry.checksum
+            digest.bytes += entry.payload.count
+        } catch {
+            digest.damage = error.message
+        }
+    }
 }
 
 /// A group's complete state as of its newest checkpoint, for a peer that needs entries which are already trimmed.

@@ -12,16 +12,20 @@ public final class JournalReader {
     let log: LogLookup
     let index: PositionIndex
     /// Whether the reader has an index of positions of its own, which it must refresh, rather than the writer's.
-    private let isAlone: Bool
+    private let ownsIndex: Bool
     let statements: ReaderStatements
     let options: JournalOptions
-    var files: any FileSystem { options.files }
 
     public var path: String { connection.path }
 
     /// Opens the journal in `directory` for reading. Refuses the same files as `JournalFile.open`.
     public convenience init(directory: String) throws(JournalError) {
         try self.init(path: directory + "/" + JournalFile.fileName, index: nil)
+    }
+
+    /// Opens a journal file of any name, such as a backup, for reading.
+    public convenience init(file path: String) throws(JournalError) {
+        try self.init(path: path, index: nil)
     }
 
     /// - Parameter index: the writer's, if it is in this process.
@@ -36,7 +40,7 @@ public final class JournalReader {
         try connection.execute("PRAGMA cache_size = -16384")
         self.options = options
         self.index = index ?? PositionIndex()
-        isAlone = index == nil
+        ownsIndex = index == nil
         log = try LogLookup(connection, self.index)
         statements = try ReaderStatements(connection)
     }
@@ -52,11 +56,11 @@ public final class JournalReader {
         -> Value
     {
         // The cached segment may have been shortened since the last transaction.
-        log.forget()
+        log.dropCache()
         try statements.begin.run()
         let value: Value
         do throws(JournalError) {
-            if isAlone, findsEntries { try readIndex() }
+            if ownsIndex, findsEntries { try readIndex() }
             value = try body()
         } catch {
             // A failed rollback of a read transaction loses nothing, and the original error matters more.
@@ -74,20 +78,20 @@ public final class JournalReader {
         let row = statements.tail
         row.bind(1, flushed)
         while try row.step() {
-            let place = LogIndex(row.unsigned(1))
+            let logIndex = LogIndex(row.unsigned(1))
             let position = row.integer(2)
             let hash = row.isNull(3) ? 0 : JournalRow.entityHash(row.borrowed(3))
             let replica = row.integer(0)
-            if let run = index.run(replica), run.end != place {
+            if let run = index.run(replica), run.end != logIndex {
                 row.reset()
-                throw .corrupt(path, "row \(position) is entry \(place) of replica \(replica), not \(run.end)")
+                throw .corrupt(path, "row \(position) is entry \(logIndex) of replica \(replica), not \(run.end)")
             }
-            index.append(replica, at: place, positions: position..<position + 1, hashes: [hash])
+            index.append(replica, at: logIndex, positions: position..<position + 1, hashes: [hash])
         }
     }
 
     /// The group's row; nil if this node has no replica of it.
-    func group(_ group: GroupID) throws(JournalError) -> Replica? {
+    func group(_ group: GroupID) throws(JournalError) -> StoredGroup? {
         let row = statements.group
         row.bind(1, Int64(group.rawValue))
         guard try row.step() else { return nil }
@@ -134,11 +138,11 @@ public final class JournalReader {
                 for position in positions {
                     guard let entry = try log.entry(replica, next, at: position) else {
                         // The entry was truncated meanwhile or is not committed yet.
-                        log.forget()
+                        log.dropCache()
                         return before.term
                     }
                     guard entry.follows(checksum) else {
-                        throw .corrupt(path, "the checksum of entry \(next) of \(group.descriptor.shardName) is wrong")
+                        throw .wrongChecksum(path, next, of: group)
                     }
                     guard body(entry) else { return before.term }
                     checksum = entry.checksum
@@ -152,27 +156,27 @@ public final class JournalReader {
 
     /// The position before an entry, with its own checksum verified. A follower compares its term, which the next
     /// entry's checksum does not cover.
-    private func verifiedPoint(before index: LogIndex, in group: Replica, _ replica: Int64) throws(JournalError)
+    private func verifiedPoint(before index: LogIndex, in group: StoredGroup, _ replica: Int64) throws(JournalError)
         -> LogPoint?
     {
         guard index > group.first else { return try point(before: index, in: group, replica) }
         guard let entry = try log.entry(replica, index.previous),
             let earlier = try point(before: index.previous, in: group, replica)
         else {
-            log.forget()
+            log.dropCache()
             return nil
         }
         guard entry.follows(earlier.checksum) else {
-            throw .corrupt(path, "the checksum of entry \(entry.index) of \(group.descriptor.shardName) is wrong")
+            throw .wrongChecksum(path, entry.index, of: group)
         }
         return LogPoint(entry)
     }
 
     /// The position before an entry; nil if the journal does not contain it.
-    func point(before index: LogIndex, in group: Replica, _ replica: Int64) throws(JournalError) -> LogPoint? {
+    func point(before index: LogIndex, in group: StoredGroup, _ replica: Int64) throws(JournalError) -> LogPoint? {
         if index == group.first { return group.beforeFirst }
         guard let entry = try log.entry(replica, index.previous) else {
-            log.forget()
+            log.dropCache()
             return nil
         }
         return LogPoint(entry)
@@ -207,23 +211,11 @@ struct ReaderStatements {
     }
 }
 
-extension JournalReader {
-    /// Opens a journal file of any name, such as a backup, for reading.
-    public convenience init(file path: String) throws(JournalError) {
-        try self.init(path: path, index: nil)
-    }
-}
-
-extension JournalReader {
-    /// Problems that the journal's own checksums do not cover: in SQLite's pages, and in the definitions of the views.
-    func structureProblems() throws(JournalError) -> [String] {
-        var problems: [String] = []
-        let row = try connection.prepare("PRAGMA quick_check(\(Verification.problemsMax))")
-        while try row.step() {
-            let line = row.text(0)
-            if line != "ok" { problems.append("SQLite: \(line)") }
-        }
-        return problems + (try JournalSchema.viewProblems(connection))
-    }
+/// A run of a group's log, read for a peer.
+public struct LoadedEntries: Hashable, Sendable {
+    /// The term of the entry before the first; zero before the log, nil if unknown.
+    public var previousTerm: Term?
+    /// Contiguous entries from the requested index on; empty if that entry is trimmed, truncated or not yet written.
+    public var entries: [Entry]
 
 }

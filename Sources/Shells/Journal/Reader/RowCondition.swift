@@ -31,7 +31,7 @@ final class RowCondition {
         sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Self.valueBytesMax)
         sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 3)
         sqlite3_set_authorizer(
-            handle, { _, action, first, second, _, _ in RowCondition.verdict(action, first, second) }, nil)
+            handle, { _, action, first, second, _, _ in RowCondition.authorize(action, first, second) }, nil)
         // The line breaks end any comment in the expression.
         let sql = "SELECT (\n\(expression)\n) IS TRUE FROM (SELECT ?1 AS id, ?2 AS revision, ?3 AS state)"
         var prepared: OpaquePointer?
@@ -43,14 +43,14 @@ final class RowCondition {
         // A named parameter would be bound to one of the three values.
         for parameter in 1...Int32(3)
         where sqlite3_bind_parameter_name(prepared, parameter)?.pointee != CChar(UInt8(ascii: "?")) {
-            throw ConditionError("it has a parameter, which nobody gives a value")
+            throw ConditionError("it has a parameter, and parameters are not supported")
         }
         sqlite3_progress_handler(
             handle, Budget.stepsAtOnce, { Budget.spend($0) }, Unmanaged.passUnretained(budget).toOpaque())
     }
 
     /// Answers SQLite's authorizer for each operation in the expression.
-    private static func verdict(_ action: Int32, _ first: UnsafePointer<CChar>?, _ second: UnsafePointer<CChar>?)
+    private static func authorize(_ action: Int32, _ first: UnsafePointer<CChar>?, _ second: UnsafePointer<CChar>?)
         -> Int32
     {
         switch action {
@@ -127,6 +127,6 @@ public struct ConditionError: Error, Hashable, Sendable {
 
     init(_ reason: String) {
         message =
-            "the expression cannot be used: \(reason). It is one of SQLite's over id, revision and state, as in state->>'balance' < 10"
+            "the expression cannot be used: \(reason). Write an SQLite expression over id, revision and state, as in state->>'balance' < 10"
     }
 }

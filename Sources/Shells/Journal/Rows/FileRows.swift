@@ -82,7 +82,7 @@ enum GroupRow {
             """
     }
 
-    static func write(_ group: Replica, with statement: Statement) throws(JournalError) {
+    static func write(_ group: StoredGroup, with statement: Statement) throws(JournalError) {
         statement.bind(1, Int64(group.group.rawValue))
         statement.bind(2, group.replica)
         statement.bind(3, group.descriptor.kind)
@@ -100,12 +100,12 @@ enum GroupRow {
     }
 
     /// Reads the current row of `select`, without its configuration.
-    static func read(_ row: Statement, path: String) throws(JournalError) -> Replica {
+    static func read(_ row: Statement, path: String) throws(JournalError) -> StoredGroup {
         guard let group = UInt32(exactly: row.integer(0)),
             let vote = row.isNull(5) ? 0 : UInt32(exactly: row.integer(5)),
             row.integer(7) > 0
         else { throw .corrupt(path, "table `groups` has malformed numbers for group \(row.integer(0))") }
-        let replica = Replica(
+        let replica = StoredGroup(
             GroupDescriptor(
                 group: GroupID(group), kind: row.text(2), number: Int(row.integer(3)), configuration: .none))
         replica.replica = row.isNull(1) ? nil : row.integer(1)
@@ -125,7 +125,7 @@ enum GroupRow {
         return replica
     }
 
-    private static func checksum(_ group: Replica) -> UInt64 {
+    private static func checksum(_ group: StoredGroup) -> UInt64 {
         var sum = RowChecksum("groups")
         sum.mix(UInt64(group.group.rawValue))
         sum.mix(group.replica)
@@ -163,7 +163,7 @@ struct CheckpointRow {
         FROM checkpoints
         """
 
-    init(birth configuration: Configuration) { point = .origin(configuration) }
+    init(initial configuration: Configuration) { point = .origin(configuration) }
 
     init(_ point: SnapshotPoint, _ state: ShardCheckpoint) {
         self.point = point
@@ -194,7 +194,7 @@ struct CheckpointRow {
         } catch {
             throw .corrupt(path, "table `checkpoints`, replica \(replica): \(error.reason)")
         }
-        var found = CheckpointRow(birth: configuration)
+        var found = CheckpointRow(initial: configuration)
         found.point.index = LogIndex(row.unsigned(1))
         found.point.term = Term(row.unsigned(2))
         found.point.checksum = row.unsigned(3)

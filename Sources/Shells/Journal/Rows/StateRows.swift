@@ -72,8 +72,8 @@ enum StateRows {
         try statement.run()
     }
 
-    /// Reads the current row of a statement that selects `sessionColumns`, with its replica.
-    static func session(_ row: Statement, path: String) throws(JournalError) -> (replica: Int64, session: SessionRow) {
+    /// Reads the current row of a statement that selects `sessionColumns`.
+    static func session(_ row: Statement, path: String) throws(JournalError) -> SessionRow {
         let replica = row.integer(0)
         let bytes = row.bytes(5)
         var session = SessionRow(
@@ -88,7 +88,7 @@ enum StateRows {
         } catch {
             throw .corrupt(path, "session \(hexadecimal(session.client)) of replica \(replica): \(error.reason)")
         }
-        return (replica, session)
+        return session
     }
 
     private static func checksum(_ replica: Int64, _ row: SessionRow, _ replies: [UInt8]) -> UInt64 {

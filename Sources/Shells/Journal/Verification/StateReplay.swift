@@ -26,17 +26,17 @@ final class StateReplay {
 
     private let kinds: [String: KindRuntime]
     private(set) var result = Result()
-    private var shards: [Int64: Shard] = [:]
+    private var shards: [Int64: ShardReplay] = [:]
 
     /// The state of the replay of one shard's replica.
-    private final class Shard {
+    private final class ShardReplay {
         let name: String
         let kind: KindRuntime?
         let first: LogIndex
         /// The log position that the states belong to.
         let base: LogIndex
         /// By entity hash; a collision uses the next free key.
-        var entities: [UInt64: Replayed] = [:]
+        var entities: [UInt64: ReplayedEntity] = [:]
         /// Whether an entry had an unknown format, so that its events are unknown too.
         var isOpaque = false
         /// Whether entities were erased. If created again, they begin at a higher revision than 1.
@@ -50,7 +50,7 @@ final class StateReplay {
         }
 
         /// The entity if it is known, and otherwise the key to store it under.
-        func find(_ entity: UnsafeRawBufferPointer) -> (place: UInt64, known: Replayed?) {
+        func find(_ entity: UnsafeRawBufferPointer) -> (place: UInt64, known: ReplayedEntity?) {
             var place = Checksum.xxh64(entity, seed: 0)
             while let known = entities[place] {
                 if known.isOf(entity) { return (place, known) }
@@ -61,7 +61,7 @@ final class StateReplay {
     }
 
     /// An entity's state, rebuilt from its events.
-    private final class Replayed {
+    private final class ReplayedEntity {
         let entity: [UInt8]
         var revision: UInt64
         /// Nil for an unknown kind, an entity whose first events were trimmed, and one with events that the kind cannot
@@ -101,7 +101,7 @@ final class StateReplay {
 
     /// Adds a replica of a shard whose states belong to the position `base`.
     func add(_ replica: Int64, _ descriptor: GroupDescriptor, first: LogIndex, base: LogIndex) {
-        shards[replica] = Shard(descriptor, kinds[descriptor.kind], first: first, base: base)
+        shards[replica] = ShardReplay(descriptor, kinds[descriptor.kind], first: first, base: base)
         if let kind = kinds[descriptor.kind], result.reviews[kind.name] == nil {
             result.reviews[kind.name] = KindReview(kind: kind.name, version: kind.version)
         }
@@ -138,7 +138,8 @@ final class StateReplay {
     }
 
     private func apply(
-        _ run: EventRun, from first: UInt64, of entity: UnsafeRawBufferPointer, to shard: Shard, at index: LogIndex
+        _ run: EventRun, from first: UInt64, of entity: UnsafeRawBufferPointer, to shard: ShardReplay,
+        at index: LogIndex
     ) {
         let (place, known) = shard.find(entity)
         if let known {
@@ -149,13 +150,13 @@ final class StateReplay {
         } else if first != 1, shard.first == LogIndex(1), !shard.hasErasures {
             note("entry \(index) of \(shard.name), the first of \(text([UInt8](entity))), begins at revision \(first)")
         }
-        let replayed = Replayed([UInt8](entity), from: first, of: shard.kind)
+        let replayed = ReplayedEntity([UInt8](entity), from: first, of: shard.kind)
         apply(run, to: replayed, in: shard)
         // An entity that rejected all commands has no row.
         if replayed.revision > 0 { shard.entities[place] = replayed }
     }
 
-    private func apply(_ run: EventRun, to replayed: Replayed, in shard: Shard) {
+    private func apply(_ run: EventRun, to replayed: ReplayedEntity, in shard: ShardReplay) {
         let revision = replayed.revision
         let isRead = replayed.apply(run)
         guard let kind = shard.kind else { return }
@@ -194,7 +195,7 @@ final class StateReplay {
         }
     }
 
-    private func compare(_ row: EntityRow, with replayed: Replayed?, in shard: Shard) {
+    private func compare(_ row: EntityRow, with replayed: ReplayedEntity?, in shard: ShardReplay) {
         let stored = row.stored()
         let revision = stored.revision &+ UInt64(stored.unappliedCount)
         if let kind = shard.kind { result.reviews[kind.name]!.entities += 1 }
@@ -260,7 +261,7 @@ final class StateReplay {
         if review.difference == nil { review.difference = difference }
     }
 
-    // MARK: Words
+    // MARK: Messages
 
     private func note(_ problem: String) {
         if result.problems.count <= Verification.problemsMax { result.problems.append(problem) }
@@ -270,5 +271,83 @@ final class StateReplay {
         let limit = 160
         return bytes.count <= limit
             ? String(decoding: bytes, as: UTF8.self) : String(decoding: bytes[..<limit], as: UTF8.self) + "…"
+    }
+}
+
+/// How this program's code of a kind handles the data in a journal.
+public struct KindReview: Hashable, Sendable {
+    public var kind: String
+    /// The version of this program's code.
+    public var version: UInt32
+    /// The newest version that decided a command in this journal; 1 if none is recorded.
+    public var newest: UInt32 = 1
+    public var entities: Int64 = 0
+    /// States of other or unknown code versions. This program rebuilds them from their events, or by the kind's
+    /// `upgrade`.
+    public var remade: Int64 = 0
+    /// How many of those would change a member that they already had, and an example.
+    public var differing: Int64 = 0
+    public var difference: String?
+    /// Events that this program cannot read, by name.
+    public var unreadable: [UnreadableEvent] = []
+    /// States that the same code version now computes differently, which means that its version should have been
+    /// raised.
+    public var undeclared: Int64 = 0
+    public var undeclaredExample: String?
+    /// States of other versions whose events are trimmed and that the kind's `upgrade` does not accept.
+    public var stranded: Int64 = 0
+    /// States that the kind's `upgrade` turns into something else than their events do.
+    public var misled: Int64 = 0
+    public var misledExample: String?
+
+    public struct UnreadableEvent: Hashable, Sendable {
+        /// The name of the enum's case, such as `incremented`.
+        public var name: String
+        public var count: Int64
+        /// The first entity that has one.
+        public var entity: String
+        public var revision: UInt64
+        public var reason: String
+    }
+
+    init(kind: String, version: UInt32) {
+        self.kind = kind
+        self.version = version
+    }
+
+    /// Whether deploying this program would make data unreadable or change it silently.
+    public var isHarmful: Bool {
+        newest > version || !unreadable.isEmpty || undeclared > 0 || stranded > 0 || misled > 0
+    }
+
+    /// The sum of this review and one of other entities.
+    func adding(_ other: KindReview) -> KindReview {
+        var sum = self
+        sum.newest = max(newest, other.newest)
+        sum.entities += other.entities
+        sum.remade += other.remade
+        sum.differing += other.differing
+        sum.difference = difference ?? other.difference
+        sum.undeclared += other.undeclared
+        sum.undeclaredExample = undeclaredExample ?? other.undeclaredExample
+        sum.stranded += other.stranded
+        sum.misled += other.misled
+        sum.misledExample = misledExample ?? other.misledExample
+        for event in other.unreadable {
+            if let place = sum.unreadable.firstIndex(where: { $0.name == event.name }) {
+                sum.unreadable[place].count += event.count
+            } else {
+                sum.unreadable.append(event)
+            }
+        }
+        return sum
+    }
+
+    mutating func note(unreadable name: String, of entity: String, at revision: UInt64, _ reason: String) {
+        if let place = unreadable.firstIndex(where: { $0.name == name }) {
+            unreadable[place].count += 1
+        } else if unreadable.count < 100 {
+            unreadable.append(UnreadableEvent(name: name, count: 1, entity: entity, revision: revision, reason: reason))
+        }
     }
 }

@@ -1,6 +1,55 @@
 import CHoldfastSQLite
+import HoldfastPrimitives
 
-extension JournalError {
+/// Why the journal could not do something, worded for operators.
+///
+/// Every message says what happened, to which file, and what to do. Commands that end with one exit with code 74, or 70
+/// for a newer version's file.
+public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// Tells errors apart. More codes may be added.
+    public struct Code: Hashable, Sendable, CustomStringConvertible {
+        public let description: String
+        private init(_ description: String) { self.description = description }
+
+        /// The file is not an SQLite database or not a Holdfast journal. It was not changed.
+        public static let notADatabase = Code("not-a-database")
+        /// A newer version of Holdfast wrote the file. It was not changed.
+        public static let newerVersion = Code("newer-version")
+        /// Another process, or this one, already has the folder open.
+        public static let inUse = Code("in-use")
+        /// The folder or the file cannot be created or written.
+        public static let cannotWrite = Code("cannot-write")
+        /// The folder contains no journal, and the options did not allow creating one.
+        public static let notFound = Code("not-found")
+        /// The file belongs to another cluster. It was not changed.
+        public static let otherCluster = Code("other-cluster")
+        /// A checksum is wrong, or a row is missing: the file is damaged.
+        public static let corrupt = Code("corrupt")
+        /// Free space is below the reserve. Nothing was written.
+        public static let full = Code("full")
+        /// The disk was full during a write. The next start waits for space.
+        public static let noSpace = Code("no-space")
+        /// Another process held SQLite's write lock longer than the time-out. Nothing was written; try again.
+        public static let blocked = Code("blocked")
+        /// Write, flush or commit failed. The journal accepts no writes until the process restarts.
+        public static let failed = Code("failed")
+    }
+
+    public var code: Code
+    public var message: String
+
+    public init(_ code: Code, _ message: String) {
+        self.code = code
+        self.message = message
+    }
+
+    public var description: String { message }
+
+    /// Whether the same call may succeed later without a repair.
+    public var isPassing: Bool { [.full, .noSpace, .blocked].contains(code) }
+
+    // MARK: Messages
+
     /// The journal error for an SQLite result code.
     /// - SeeAlso: https://www.sqlite.org/rescode.html
     static func sqlite(_ result: Int32, _ message: String, doing what: String, path: String) -> JournalError {
@@ -46,7 +95,7 @@ extension JournalError {
     static func noSpace(_ path: String, _ what: String) -> JournalError {
         JournalError(
             .noSpace,
-            "The disk is full: \(path) could not be written (\(what)). Free space on it; a node that is started waits for that."
+            "The disk is full: \(path) could not be written (\(what)). Free space on it; a restarted node waits until there is enough."
         )
     }
 
@@ -71,23 +120,27 @@ extension JournalError {
     static func corrupt(_ path: String, _ place: String) -> JournalError {
         JournalError(
             .corrupt,
-            "\(path) is damaged: \(place). The node must not serve from it. With other nodes in the cluster, "
-                + "`holdfast node repair` sets the folder aside and has a new one filled by them; without, restore a backup."
+            "\(path) is damaged: \(place). The node must not serve from it. If the cluster has other nodes, "
+                + "`holdfast node repair` sets the folder aside and copies the data from them; otherwise restore a backup."
         )
+    }
+
+    static func wrongChecksum(_ path: String, _ index: LogIndex, of group: StoredGroup) -> JournalError {
+        corrupt(path, "the checksum of entry \(index) of \(group.name) is wrong")
     }
 
     static func full(_ path: String, free: UInt64, reserve: UInt64) -> JournalError {
         JournalError(
             .full,
             "The disk of \(path) has \(free >> 20) MiB free, under the reserve of \(reserve >> 20) MiB: nothing was "
-                + "written. Free space on it; the node goes on by itself.")
+                + "written. Free space on it; the node then continues.")
     }
 
     static func blocked(_ path: String) -> JournalError {
         JournalError(
             .blocked,
             "Another process holds the lock of \(path) for longer than the busy time-out: nothing was written. End "
-                + "that process (a sqlite3 shell with an open write?); the node goes on by itself.")
+                + "that process (a sqlite3 shell with an open write?); the node then continues.")
     }
 
     static let closed = JournalError(.failed, "The journal is closed.")
@@ -95,59 +148,7 @@ extension JournalError {
     static func failed(_ path: String, _ reason: String) -> JournalError {
         JournalError(
             .failed,
-            "\(path) could not be written or read (\(reason)). The node stops, as what is on the disk is known again only "
-                + "after a fresh start. Check the disk, then start the node again.")
-    }
-}
-
-/// Clears the free space in the middle of a page, between the cell pointers and the cells.
-///
-/// When SQLite rebuilds a page, copies of rows that moved to another page stay there, even with `secure_delete`.
-/// Deleting such a row later only overwrites it in its new place.
-enum FreeSpace {
-    /// In larger files, page numbers can begin with a byte that marks a b-tree page, and overflow pages begin with a
-    /// page number.
-    private static let fileBytesMax = Int64(1) << 36
-
-    /// The range within the page; nil if it is not a b-tree page or the free space is all zeros.
-    static func bytes(of page: UnsafeRawBufferPointer, at offset: Int64) -> Range<Int>? {
-        // The first page begins with the file header (https://www.sqlite.org/fileformat2.html#b_tree_pages).
-        let header = offset == 0 ? 100 : 0
-        guard page.count >= 512, [2, 5, 10, 13].contains(page[header]) else { return nil }
-        func number(_ place: Int) -> Int { Int(page[header + place]) << 8 | Int(page[header + place + 1]) }
-        let start = header + (page[header] < 8 ? 12 : 8) + 2 * number(3)
-        let end = number(5) == 0 ? 65_536 : number(5)
-        guard start < end, end <= page.count, page[start..<end].contains(where: { $0 != 0 }) else { return nil }
-        return start..<end
-    }
-
-    /// SQLite's file methods, and the original method for writing.
-    private struct Methods {
-        var methods: sqlite3_io_methods
-        let write: @convention(c) (UnsafeMutablePointer<sqlite3_file>?, UnsafeRawPointer?, Int32, Int64) -> Int32
-    }
-
-    /// Clears the free space of each page that is written to `file`.
-    ///
-    /// - Returns: memory to free after the file is closed; nil for an in-memory database.
-    static func wipe(whenWriting file: UnsafeMutablePointer<sqlite3_file>) -> UnsafeMutableRawPointer? {
-        guard let own = file.pointee.pMethods, let write = own.pointee.xWrite else { return nil }
-        let wiping = UnsafeMutablePointer<Methods>.allocate(capacity: 1)
-        wiping.initialize(to: Methods(methods: own.pointee, write: write))
-        wiping.pointee.methods.xWrite = { file, bytes, count, offset in
-            let own = UnsafeRawPointer(file!.pointee.pMethods!).assumingMemoryBound(to: Methods.self)
-            let page = UnsafeRawBufferPointer(start: bytes, count: Int(count))
-            var size: Int64 = 0
-            guard offset % Int64(count) == 0, let free = FreeSpace.bytes(of: page, at: offset),
-                own.pointee.methods.xFileSize(file, &size) == SQLITE_OK, size < FreeSpace.fileBytesMax
-            else { return own.pointee.write(file, bytes, count, offset) }
-            return withUnsafeTemporaryAllocation(byteCount: page.count, alignment: 8) { copy in
-                copy.copyMemory(from: page)
-                copy[free].initializeMemory(as: UInt8.self, repeating: 0)
-                return own.pointee.write(file, copy.baseAddress, count, offset)
-            }
-        }
-        file.pointee.pMethods = UnsafeRawPointer(wiping).assumingMemoryBound(to: sqlite3_io_methods.self)
-        return UnsafeMutableRawPointer(wiping)
+            "\(path) could not be written or read (\(reason)). The node stops, because only a restart can find out "
+                + "what reached the disk. Check the disk, then start the node again.")
     }
 }

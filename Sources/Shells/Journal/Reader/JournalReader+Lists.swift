@@ -3,6 +3,7 @@ import HoldfastJSON
 public import HoldfastPrimitives
 public import HoldfastShards
 
+/// Lists entities for clients, and shards and events for the command line.
 extension JournalReader {
     /// Lists a shard's entities in the byte order of their ids: the newest checkpoint's states, replaced by newer ones
     /// from memory.
@@ -47,7 +48,7 @@ extension JournalReader {
                 do throws(ConditionError) {
                     try walk.take(entity, isHidden: !quarantined.isEmpty && quarantined.contains(entity.entity))
                 } catch { return .failure(error) }
-                if walk.isFull || (walk.isPausing && !isWanted()) { return .success(walk.page(isLast: false)) }
+                if walk.isFull || (walk.isCheckDue && !isWanted()) { return .success(walk.page(isLast: false)) }
             }
         }
     }
@@ -59,97 +60,9 @@ extension JournalReader {
         if stored.entity == newer.entity { return newer.revision >= stored.revision ? newer : stored }
         return stored.entity.lexicographicallyPrecedes(newer.entity) ? stored : newer
     }
-}
 
-extension EntitySelection {
-    /// The lowest id that can match.
-    fileprivate var start: [UInt8] { after.lexicographicallyPrecedes(prefix) ? prefix : after }
-}
+    // MARK: The views and the file
 
-/// The state of a walk over a shard's entities.
-private struct EntityWalk {
-    private let selection: EntitySelection
-    private let condition: RowCondition?
-    private let end = ContinuousClock.now + Self.timeMax
-    private var entities: [ListedEntity] = []
-    private var last: [UInt8] = []
-    private var bytes = 0
-    private var count = 0
-    private(set) var isFull = false
-
-    /// Then other requests get the thread, and the answer is sent.
-    private static let timeMax = Duration.milliseconds(50)
-    private static let countAtOnce = 64
-
-    init(_ selection: EntitySelection) throws(ConditionError) {
-        self.selection = selection
-        condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition)
-    }
-
-    /// Whether to poll `isWanted` now.
-    var isPausing: Bool { count % Self.countAtOnce == 0 }
-
-    mutating func take(_ row: EntityRow, isHidden: Bool) throws(ConditionError) {
-        last = row.entity
-        count += 1
-        let stored = row.stored()
-        let state = stored.isQuarantined || isHidden ? nil : stored.state
-        // Entities of revision 0 do not exist.
-        if stored.revision > 0 || stored.isQuarantined,
-            try condition?.holds(id: row.entity, revision: stored.revision, state: state) ?? true
-        {
-            entities.append(
-                ListedEntity(
-                    id: String(decoding: row.entity, as: UTF8.self), revision: stored.revision,
-                    state: state.map(JSONText.init(checked:))))
-            bytes += (state?.count ?? 0) + row.entity.count
-        }
-        isFull =
-            entities.count >= min(selection.limit, EntitySelection.limitMax) || bytes >= EntitySelection.pageBytesMax
-            || (isPausing && ContinuousClock.now >= end)
-    }
-
-    func page(isLast: Bool) -> EntityPage {
-        EntityPage(entities: entities, next: isLast ? nil : String(decoding: last, as: UTF8.self))
-    }
-}
-
-/// A group's status: a row of the view `shard_status`.
-public struct ShardStatus: Hashable, Sendable {
-    /// `counter/7`, or `directory`.
-    public var shard: String
-    public var group: GroupID
-    public var term: Term
-    public var vote: NodeID?
-    public var firstIndex: LogIndex
-    public var lastIndex: LogIndex
-    /// Up to half a second old while the node runs.
-    public var commitIndex: LogIndex
-    public var checkpointIndex: LogIndex
-    /// The members as of the checkpoint, as JSON.
-    public var checkpointConfiguration: String
-}
-
-/// A committed event: a row of the view `events`.
-public struct ListedEvent: Hashable, Sendable {
-    public var position: Int64
-    public var shard: String
-    public var index: LogIndex
-    public var term: Term
-    public var kind: String
-    public var entity: String
-    public var revision: UInt64
-    /// The event's name; nil if the event is not a JSON object.
-    public var type: String?
-    /// The event's payload as JSON.
-    public var data: String
-    /// The id that the client sent.
-    public var requestID: String?
-    /// ISO 8601, UTC, with milliseconds.
-    public var recordedAt: String
-}
-
-extension JournalReader {
     /// All groups, by number.
     public func shards() throws(JournalError) -> [ShardStatus] {
         let row = try connection.prepare(
@@ -192,7 +105,7 @@ extension JournalReader {
     public func forEachEvent(entity: String? = nil, _ body: (ListedEvent) -> Bool) throws(JournalError) {
         guard let entity else {
             let row = try connection.prepare(Self.listing)
-            _ = try hand(row, to: body)
+            _ = try passEvents(row, to: body)
             return
         }
         try reading(findsEntries: true) { () throws(JournalError) in
@@ -200,7 +113,7 @@ extension JournalReader {
             row.bind(2, entity)
             for position in try positions(of: entity) {
                 row.bind(1, position)
-                guard try hand(row, to: body) else { return }
+                guard try passEvents(row, to: body) else { return }
             }
         }
     }
@@ -237,7 +150,7 @@ extension JournalReader {
     }
 
     /// Returns false when `body` does.
-    private func hand(_ row: Statement, to body: (ListedEvent) -> Bool) throws(JournalError) -> Bool {
+    private func passEvents(_ row: Statement, to body: (ListedEvent) -> Bool) throws(JournalError) -> Bool {
         defer { row.reset() }
         while try row.step() {
             let event = ListedEvent(
@@ -251,48 +164,90 @@ extension JournalReader {
     }
 }
 
-/// Splits the text of a JSON array into the texts of its elements.
-enum JSONArray {
-    /// Empty if the text is not an array. Does not validate the elements: the node did so before it journaled them.
-    static func elements(_ text: [UInt8]) -> [[UInt8]] {
-        var elements: [[UInt8]] = []
-        var depth = 0
-        var isString = false
-        var start: Int?
-        var offset = 0
-        while offset < text.count {
-            let byte = text[offset]
-            if isString {
-                if byte == UInt8(ascii: "\\") { offset += 1 } else if byte == UInt8(ascii: "\"") { isString = false }
-            } else {
-                switch byte {
-                case UInt8(ascii: "\""):
-                    isString = true
-                    if depth == 1, start == nil { start = offset }
-                case UInt8(ascii: "["), UInt8(ascii: "{"):
-                    if depth == 1, start == nil { start = offset }
-                    depth += 1
-                case UInt8(ascii: "]"), UInt8(ascii: "}"):
-                    depth -= 1
-                    if depth == 0, let first = start { elements.append(trimmed(text[first..<offset])) }
-                    if depth <= 0 { return elements }
-                case UInt8(ascii: ",") where depth == 1:
-                    if let first = start { elements.append(trimmed(text[first..<offset])) }
-                    start = nil
-                case UInt8(ascii: " "), UInt8(ascii: "\n"), UInt8(ascii: "\r"), UInt8(ascii: "\t"): break
-                default:
-                    if depth == 0 { return [] }
-                    if depth == 1, start == nil { start = offset }
-                }
-            }
-            offset += 1
-        }
-        return []
+extension EntitySelection {
+    /// The lowest id that can match.
+    fileprivate var start: [UInt8] { after.lexicographicallyPrecedes(prefix) ? prefix : after }
+}
+
+/// The state of a walk over a shard's entities.
+private struct EntityWalk {
+    private let selection: EntitySelection
+    private let condition: RowCondition?
+    private let end = ContinuousClock.now + Self.timeMax
+    private var entities: [ListedEntity] = []
+    private var last: [UInt8] = []
+    private var bytes = 0
+    private var count = 0
+    private(set) var isFull = false
+
+    /// Then other requests get the thread, and the answer is sent.
+    private static let timeMax = Duration.milliseconds(50)
+    private static let rowsPerCheck = 64
+
+    init(_ selection: EntitySelection) throws(ConditionError) {
+        self.selection = selection
+        condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition)
     }
 
-    private static func trimmed(_ slice: ArraySlice<UInt8>) -> [UInt8] {
-        var slice = slice
-        while let last = slice.last, last == 0x20 || last == 0x0A || last == 0x0D || last == 0x09 { slice.removeLast() }
-        return Array(slice)
+    /// Whether to poll `isWanted` now.
+    var isCheckDue: Bool { count % Self.rowsPerCheck == 0 }
+
+    mutating func take(_ row: EntityRow, isHidden: Bool) throws(ConditionError) {
+        last = row.entity
+        count += 1
+        let stored = row.stored()
+        let state = stored.isQuarantined || isHidden ? nil : stored.state
+        // Entities of revision 0 do not exist.
+        if stored.revision > 0 || stored.isQuarantined,
+            try condition?.holds(id: row.entity, revision: stored.revision, state: state) ?? true
+        {
+            entities.append(
+                ListedEntity(
+                    id: String(decoding: row.entity, as: UTF8.self), revision: stored.revision,
+                    state: state.map(JSONText.init(checked:))))
+            bytes += (state?.count ?? 0) + row.entity.count
+        }
+        isFull =
+            entities.count >= min(selection.limit, EntitySelection.limitMax) || bytes >= EntitySelection.pageBytesMax
+            || (isCheckDue && ContinuousClock.now >= end)
     }
+
+    func page(isLast: Bool) -> EntityPage {
+        EntityPage(entities: entities, next: isLast ? nil : String(decoding: last, as: UTF8.self))
+    }
+}
+
+/// A group's status: a row of the view `shard_status`.
+public struct ShardStatus: Hashable, Sendable {
+    /// `counter/7`, or `directory`.
+    public var shard: String
+    public var group: GroupID
+    public var term: Term
+    public var vote: NodeID?
+    public var firstIndex: LogIndex
+    public var lastIndex: LogIndex
+    /// Up to half a second old while the node runs.
+    public var commitIndex: LogIndex
+    public var checkpointIndex: LogIndex
+    /// The members as of the checkpoint, as JSON.
+    public var checkpointConfiguration: String
+}
+
+/// A committed event: a row of the view `events`.
+public struct ListedEvent: Hashable, Sendable {
+    public var position: Int64
+    public var shard: String
+    public var index: LogIndex
+    public var term: Term
+    public var kind: String
+    public var entity: String
+    public var revision: UInt64
+    /// The event's name; nil if the event is not a JSON object.
+    public var type: String?
+    /// The event's payload as JSON.
+    public var data: String
+    /// The id that the client sent.
+    public var requestID: String?
+    /// ISO 8601, UTC, with milliseconds.
+    public var recordedAt: String
 }

@@ -2,14 +2,18 @@ import CHoldfastSQLite
 import HoldfastPrimitives
 import HoldfastShards
 
+/// Keeps the file small and free of erased data: copies the WAL, deletes dropped rows, erases entities, compacts.
 extension JournalFile {
-    private static let walFrameBytes = pageBytes + 24
+    private var walBytes: Int { connection.walFrames * WALExtent.frameBytes }
+
+    /// Copying the WAL grows the database, which must not fill the disk.
+    private var hasSpaceToCopyWAL: Bool { options.files.freeBytes(directory) ?? .max >= UInt64(walBytes) }
 
     /// The disk's state as last seen.
     public var health: JournalHealth {
         var health = JournalHealth()
         health.freeBytes = options.files.freeBytes(directory) ?? .max
-        health.walBytes = connection.walFrames * Self.walFrameBytes
+        health.walBytes = walBytes
         health.isFull = health.freeBytes < options.reserveBytes
         // Once all of the WAL is copied, the next commit starts it over.
         health.isWALHeld = health.walBytes > options.walAlarmBytes && framesCopied < connection.walFrames
@@ -34,13 +38,10 @@ extension JournalFile {
     public func copyWAL(isIdle: Bool) throws(JournalError) -> Bool {
         try requireHealthy()
         if connection.walFrames < framesCopied { framesCopied = 0 }
-        if hasTraces, try wipeWAL() { return true }
+        if walHasErasedData, try wipeWAL() { return true }
         let bound = isIdle ? options.walIdleBytes : options.walBytesMax
-        guard (connection.walFrames - framesCopied) * Self.walFrameBytes > bound else { return false }
-        // Copying grows the database, which must not fill the disk; the WAL waits for space.
-        if let free = options.files.freeBytes(directory), free < UInt64(connection.walFrames * Self.walFrameBytes) {
-            return false
-        }
+        guard (connection.walFrames - framesCopied) * WALExtent.frameBytes > bound else { return false }
+        guard hasSpaceToCopyWAL else { return false }
         try requireFolder()
         try copyWAL(SQLITE_CHECKPOINT_PASSIVE)
         return true
@@ -56,9 +57,7 @@ extension JournalFile {
     private func wipeWAL() throws(JournalError) -> Bool {
         guard monotonicMilliseconds() - wipeTried >= Self.wipePauseMilliseconds else { return false }
         wipeTried = monotonicMilliseconds()
-        if let free = options.files.freeBytes(directory), free < UInt64(connection.walFrames * Self.walFrameBytes) {
-            return false
-        }
+        guard hasSpaceToCopyWAL else { return false }
         try requireFolder()
         sqlite3_busy_timeout(connection.handle, 0)
         defer { sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds) }
@@ -78,8 +77,8 @@ extension JournalFile {
         noteWAL()
         framesCopied = 0
         // SQLite ignores a truncation that fails.
-        hasTraces = options.files.size(path + "-wal") ?? 0 > WALExtent.offset(ofFrame: connection.walFrames)
-        return !hasTraces
+        walHasErasedData = options.files.size(path + "-wal") ?? 0 > WALExtent.offset(ofFrame: connection.walFrames)
+        return !walHasErasedData
     }
 
     /// - Returns: whether everything was copied; false while another connection needs the WAL.
@@ -101,12 +100,28 @@ extension JournalFile {
 
     /// Lets SQLite remove the WAL when the connection closes, so that one file is left. If a reader has the file open,
     /// the WAL stays and is valid. It is not truncated first, for the reason that `wipeWAL` gives.
-    func giveUpWAL() throws(JournalError) {
+    private func releaseWAL() throws(JournalError) {
         guard try copyWAL(SQLITE_CHECKPOINT_RESTART) else { return }
         connection.setKeepsWAL(false)
         // The next WAL begins without a header.
         lock.note(nil)
     }
+
+    /// Writes what waits, copies the WAL into the database, closes the file and unlocks the folder. After an earlier
+    /// failure it writes nothing.
+    public func close() throws(JournalError) {
+        defer {
+            connection.close()
+            lock.release()
+            if failure == nil { failure = JournalError(.failed, "The journal \(path) is closed.") }
+        }
+        guard failure == nil, hasRecovered else { return }
+        try requireFolder()
+        try writeCommits()
+        try releaseWAL()
+    }
+
+    // MARK: Deleting dropped rows
 
     /// The most rows that one `reclaim` deletes.
     private static let reclaimRowsMax = 1_024
@@ -118,18 +133,18 @@ extension JournalFile {
         guard hasDiscards else { return false }
         guard let (replica, before) = try nextDiscard() else {
             hasDiscards = false
-            if hasDiscardedTraces { (hasTraces, hasDiscardedTraces) = (true, false) }
+            if discardsHaveErasedData { (walHasErasedData, discardsHaveErasedData) = (true, false) }
             return false
         }
         let isWhole = before.rawValue == UInt64(Int64.max)
         try begin()
         do throws(JournalError) {
-            var slice = try reclaimEntries(replica, before: before)
-            if slice == .none, isWhole { slice = try reclaimState(replica) }
+            var result = try reclaimEntries(replica, before: before)
+            if result == .none, isWhole { result = try reclaimState(replica) }
             KillPoint.pass(.reclaim)
-            if slice == .none { try connection.execute("DELETE FROM discards WHERE replica = \(replica)") }
+            if result == .none { try connection.execute("DELETE FROM discards WHERE replica = \(replica)") }
             try finish()
-            if slice == .unlisted { hasDiscards = false }
+            if result == .unlisted { hasDiscards = false }
             return hasDiscards
         } catch {
             throw fail(error)
@@ -149,7 +164,7 @@ extension JournalFile {
         }
     }
 
-    private enum Slice {
+    private enum ReclaimResult {
         case deleted
         /// Nothing is left to delete.
         case none
@@ -158,11 +173,11 @@ extension JournalFile {
         case unlisted
     }
 
-    private func reclaimEntries(_ replica: Int64, before: LogIndex) throws(JournalError) -> Slice {
+    private func reclaimEntries(_ replica: Int64, before: LogIndex) throws(JournalError) -> ReclaimResult {
         if let segment = try log.firstSegment(replica), segment.first < before {
             let count = min(segment.positions.count, before - segment.first, Self.reclaimRowsMax)
             for position in segment.positions[..<count] { try deleteRow(position, of: replica) }
-            try mend(segment, keeping: count..<segment.positions.count)
+            try rewrite(segment, keeping: count..<segment.positions.count)
             return .deleted
         }
         guard let run = index.run(replica), run.first < before else { return .none }
@@ -171,7 +186,7 @@ extension JournalFile {
         return .deleted
     }
 
-    private func reclaimState(_ replica: Int64) throws(JournalError) -> Slice {
+    private func reclaimState(_ replica: Int64) throws(JournalError) -> ReclaimResult {
         var deleted = 0
         for (table, key) in [("entities", "entity"), ("sessions", "client"), ("request_keys", "log_index")] {
             // By a range of keys, as not every build of SQLite has DELETE … LIMIT.
@@ -189,25 +204,12 @@ extension JournalFile {
         return .none
     }
 
-    /// Writes what waits, copies the WAL into the database, closes the file and unlocks the folder. After an earlier
-    /// failure it writes nothing.
-    public func close() throws(JournalError) {
-        defer {
-            connection.close()
-            lock.release()
-            if failure == nil { failure = JournalError(.failed, "The journal \(path) is closed.") }
-        }
-        guard failure == nil, hasRecovered else { return }
-        try requireFolder()
-        try writeCommits()
-        try giveUpWAL()
-    }
-}
+    // MARK: Erasing entities
 
-/// Removes an erased entity from the file, in the same transaction as the checkpoint after its erasure: from then on no
-/// restart replays its entries.
-extension JournalFile {
-    func scrub(_ scrub: Scrub, of group: Replica) throws(JournalError) {
+    // Removes an erased entity from the file, in the same transaction as the checkpoint after its erasure: from then on no
+    // restart replays its entries.
+
+    func scrub(_ scrub: Scrub, of group: StoredGroup) throws(JournalError) {
         guard let replica = group.replica else { return }
         var names: Set<[UInt8]> = scrub.entity.map { [$0] } ?? []
         for index in scrub.entries where names.isEmpty && index >= group.first && index <= group.last.index {
@@ -243,9 +245,9 @@ extension JournalFile {
         }
         try forgetHashes(entries, of: replica)
         for name in names { try forget(name, scrub, replica) }
-        hasTraces = true
+        walHasErasedData = true
         // Rows that were dropped earlier are unchanged. They can be deleted only once segments list them.
-        hasDiscardedTraces = true
+        discardsHaveErasedData = true
         if group.first > LogIndex(1) { rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush) }
     }
 
@@ -287,21 +289,13 @@ extension JournalFile {
             }
             var changed = segment
             for entry in rest.prefix(while: { $0 < segment.end }) { changed.hashes[entry - segment.first] = 0 }
-            try mend(changed, keeping: 0..<changed.positions.count)
+            try rewrite(changed, keeping: 0..<changed.positions.count)
             rest = rest.drop { $0 < segment.end }
         }
     }
-}
 
-/// What compacting a journal saved.
-public struct Compaction: Hashable, Sendable {
-    public var bytesBefore: Int
-    public var bytesAfter: Int
-    /// The result for the new file, before it replaced the old one.
-    public var verification: Verification
-}
+    // MARK: Compacting
 
-extension JournalFile {
     /// Rewrites the journal of a stopped node without the space of deleted rows, and closes it.
     ///
     /// The new file is verified and flushed before an atomic rename replaces the old one, which any earlier failure
@@ -316,22 +310,27 @@ extension JournalFile {
         do throws(JournalError) { try finish() } catch { throw fail(error) }
         while try reclaim() {}
         let draft = path + ".compact"
-        let leftovers = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
-        for leftover in leftovers { options.files.remove(leftover) }
+        options.files.removeDatabase(draft)
         var isDone = false
-        defer { if !isDone { for leftover in leftovers { options.files.remove(leftover) } } }
+        defer { if !isDone { options.files.removeDatabase(draft) } }
+        let verification: Verification
         do throws(JournalError) {
             try connection.execute("VACUUM INTO '\(draft.replacing("'", with: "''"))'")
             try options.files.limitToOwner(draft)
             try enterWALMode(draft)
+            let reader = try JournalReader(file: draft)
+            defer { reader.close() }
+            verification = try reader.verify(progress: progress)
+            if let problem = verification.problems.first {
+                throw .corrupt(path, "its compact copy was not kept: \(problem)")
+            }
         } catch {
             // Only the draft was written, so the journal itself can be closed normally.
             try close()
             throw error
         }
-        let verification = try verified(draft, progress)
-        // The empty WAL of who has just read it.
-        for leftover in leftovers.dropFirst() { options.files.remove(leftover) }
+        // Verifying has left an empty WAL.
+        options.files.removeSideFiles(of: draft)
         let before = options.files.size(path) ?? 0
         try closeForReplacement()
         defer { lock.release() }
@@ -341,37 +340,19 @@ extension JournalFile {
         return Compaction(bytesBefore: before, bytesAfter: options.files.size(path) ?? 0, verification: verification)
     }
 
-    private func verified(_ draft: String, _ progress: @escaping (Int64) -> Void) throws(JournalError) -> Verification {
-        let found: Verification
-        do throws(JournalError) {
-            let reader = try JournalReader(file: draft)
-            defer { reader.close() }
-            found = try reader.verify(progress: progress)
-        } catch {
-            try close()
-            throw error
-        }
-        guard found.isSound else {
-            try close()
-            throw .corrupt(path, "its compact copy was not kept: \(found.problems[0])")
-        }
-        return found
-    }
-
-    /// As every journal is from its birth on. Changing the mode flushes the file.
+    /// Every journal is in WAL mode from the start. Changing the mode flushes the file.
     private func enterWALMode(_ draft: String) throws(JournalError) {
         let connection = try Connection(path: draft, access: .readWrite, vfs: options.vfs)
         defer { connection.close() }
         try connection.wipeFreeSpace(pageBytes: Self.pageBytes)
-        let mode = try connection.text("PRAGMA journal_mode = WAL")
-        guard mode == "wal" else { throw .cannotWrite(draft, "SQLite gives it journal mode \(mode ?? "none")") }
+        try connection.setJournalMode("wal")
         connection.setKeepsWAL(false)
     }
 
     /// Leaves one file without a WAL, as the old file's WAL must not be applied to the new one. Keeps the lock.
     private func closeForReplacement() throws(JournalError) {
         try writeCommits()
-        try giveUpWAL()
+        try releaseWAL()
         connection.close()
         failure = JournalError(.failed, "The journal \(path) is closed.")
         guard options.files.size(path + "-wal") == nil else {
@@ -380,4 +361,12 @@ extension JournalFile {
                 .inUse, "Another program reads \(path): nothing was replaced. Close that program, and try again.")
         }
     }
+}
+
+/// What compacting a journal saved.
+public struct Compaction: Hashable, Sendable {
+    public var bytesBefore: Int
+    public var bytesAfter: Int
+    /// The result for the new file, before it replaced the old one.
+    public var verification: Verification
 }

@@ -1,3 +1,4 @@
+import CHoldfastSQLite
 import HoldfastPrimitives
 
 /// How much of the WAL was acknowledged, noted in the folder's lock file after each commit.
@@ -92,8 +93,8 @@ struct WALHeader {
         if good < noted {
             return "frame \(good + 1) of \(noted) committed ones in its write-ahead log is damaged or missing"
         }
-        guard goesOn(behind: good, files, wal) else { return nil }
-        return "frame \(good + 1) of its write-ahead log is damaged, and transactions were written behind it"
+        guard hasTransaction(after: good, files, wal) else { return nil }
+        return "frame \(good + 1) of its write-ahead log is damaged, and transactions were written after it"
     }
 
     /// The number of valid frames from the first one on, and how many of them belong to complete transactions.
@@ -109,17 +110,17 @@ struct WALHeader {
     }
 
     /// Whether a transaction after frame `bad` exists. If so, that frame had been flushed and is damaged.
-    private func goesOn(behind bad: Int, _ files: any FileSystem, _ wal: String) -> Bool {
+    private func hasTransaction(after bad: Int, _ files: any FileSystem, _ wal: String) -> Bool {
         var hasEnded = false
-        var goesOn = false
+        var isFound = false
         walk(files, wal, from: bad) { frame, place in
             guard isOfThisRound(frame) else { return true }
-            goesOn = hasEnded
+            isFound = hasEnded
             // A header across two sectors may be partly of an earlier round, so its commit mark proves nothing.
             if Self.isCommit(frame), place % 512 <= 512 - Self.frameHeaderBytes { hasEnded = true }
-            return !goesOn
+            return !isFound
         }
-        return goesOn
+        return isFound
     }
 
     /// Passes complete frames and their places in the file to `body` until it returns false.
@@ -181,5 +182,57 @@ struct WALHeader {
 
     private static func word(_ bytes: ArraySlice<UInt8>, _ index: Int) -> UInt32 {
         (index..<index + 4).reduce(0) { $0 << 8 | UInt32(bytes[$1]) }
+    }
+}
+
+/// How far the WAL goes according to its index, which SQLite keeps in shared memory.
+struct WALExtent {
+    /// Eight bytes that are in the WAL's header and in each of its frames.
+    var salt: UInt64
+    /// The number of committed frames.
+    var frames: Int
+    /// The database's number of pages after the newest transaction.
+    var pages: Int
+
+    static let saltInHeader = 16
+    static let saltInFrame = 8
+    static let frameBytes = JournalFile.pageBytes + 24
+
+    static func offset(ofFrame number: Int) -> Int { WALHeader.bytes + number * frameBytes }
+
+    /// The least length that the file must have.
+    var bytes: Int { frames == 0 ? 0 : Self.offset(ofFrame: frames) }
+}
+
+extension Connection {
+    /// Nil before the first transaction.
+    ///
+    /// Read from the index that SQLite has already mapped. Opening the file here would drop SQLite's locks on it when
+    /// it is closed.
+    /// - SeeAlso: https://www.sqlite.org/walformat.html#the_wal_index_header
+    func walExtent() -> WALExtent? {
+        guard let file = Self.file(of: handle), let methods = file.pointee.pMethods, methods.pointee.iVersion >= 2,
+            let map = methods.pointee.xShmMap
+        else { return nil }
+        var region: UnsafeMutableRawPointer?
+        guard map(file, 0, 32_768, 0, &region) == SQLITE_OK, let region = UnsafeMutableRawPointer(mutating: region)
+        else { return nil }
+        let header = UnsafeRawPointer(region)
+        return WALExtent(
+            salt: header.load(fromByteOffset: 32, as: UInt64.self),
+            frames: Int(header.load(fromByteOffset: 16, as: UInt32.self)),
+            pages: Int(header.load(fromByteOffset: 20, as: UInt32.self)))
+    }
+
+    /// `SQLITE_IOERR_SHORT_READ`, which Swift does not import.
+    private static let shortRead = SQLITE_IOERR | 2 << 8
+
+    /// Reads eight bytes of the WAL through SQLite's own descriptor: zeros beyond its end, nil if the read fails.
+    func walWord(at offset: Int) -> UInt64? {
+        guard let file = Self.file(of: handle, SQLITE_FCNTL_JOURNAL_POINTER), let methods = file.pointee.pMethods
+        else { return nil }
+        var word: UInt64 = 0
+        let result = methods.pointee.xRead(file, &word, Int32(MemoryLayout.size(ofValue: word)), Int64(offset))
+        return result == SQLITE_OK || result == Self.shortRead ? word : nil
     }
 }

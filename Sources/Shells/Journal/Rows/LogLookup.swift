@@ -1,0 +1,288 @@
+import HoldfastPrimitives
+import Synchronization
+
+/// Finds a replica's entries: their positions in the index in memory or in `segments`, then the rows by position.
+///
+/// Belongs to one connection. Positions may be stale after another connection truncated the log, so a row only counts
+/// if its replica and index match.
+final class LogLookup {
+    private let connection: Connection
+    private let index: PositionIndex
+    private let row: Statement
+    private let segmentAt: Statement
+    private let segmentLast: Statement
+    private let segmentFirst: Statement
+    /// The last segment read, as entries are mostly read in order.
+    private var cached: Segment?
+
+    init(_ connection: Connection, _ index: PositionIndex) throws(JournalError) {
+        self.connection = connection
+        self.index = index
+        row = try connection.prepare("SELECT \(try JournalRow.columns(connection)) FROM journal WHERE position = ?1")
+        segmentAt = try connection.prepare(
+            Segment.select + " WHERE replica = ?1 AND first_index <= ?2 ORDER BY first_index DESC LIMIT 1")
+        segmentLast = try connection.prepare(Segment.select + " WHERE replica = ?1 ORDER BY first_index DESC LIMIT 1")
+        segmentFirst = try connection.prepare(Segment.select + " WHERE replica = ?1 ORDER BY first_index LIMIT 1")
+    }
+
+    func dropCache() { cached = nil }
+
+    /// The positions of up to `limit` entries from `from` on, as far as one source lists them; empty if none does.
+    func positions(_ replica: Int64, from: LogIndex, limit: Int) throws(JournalError) -> ArraySlice<Int64> {
+        if let positions = index.positions(replica, from: from, limit: limit) { return positions }
+        if cached?.contains(replica, from) != true { cached = try segment(replica, containing: from) }
+        guard let cached, cached.contains(replica, from) else { return [] }
+        return cached.positions[(from - cached.first)...].prefix(limit)
+    }
+
+    /// The entry at `index`; nil if there is no such row. Its checksum is not checked yet.
+    func entry(_ replica: Int64, _ index: LogIndex, at position: Int64) throws(JournalError) -> Entry? {
+        row.bind(1, position)
+        guard try row.step() else { return nil }
+        defer { row.reset() }
+        guard row.integer(0) == replica, row.unsigned(1) == index.rawValue else { return nil }
+        guard let entry = JournalRow.entry(row) else {
+            throw .corrupt(connection.path, "row \(position) of table `journal` holds no entry")
+        }
+        return entry
+    }
+
+    /// The entry at `index`; nil if there is none.
+    func entry(_ replica: Int64, _ index: LogIndex) throws(JournalError) -> Entry? {
+        guard let position = try positions(replica, from: index, limit: 1).first else { return nil }
+        return try entry(replica, index, at: position)
+    }
+
+    /// Every record of an entity, in order.
+    ///
+    /// - Complexity: four bytes of hash per entry of the replica, plus the entity's own entries.
+    func records(of entity: [UInt8], in replica: Int64, _ range: Range<LogIndex>) throws(JournalError) -> [(
+        index: LogIndex, record: EntryRecord
+    )] {
+        let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
+        var found: [(index: LogIndex, record: EntryRecord)] = []
+        // The writer's index first: positions move from it to segments, never back.
+        let run = index.run(replica)
+        func collect(_ run: PositionIndex.Run) throws(JournalError) {
+            for offset in run.positions.indices where run.hashes[offset] == hash {
+                let index = run.first + offset
+                guard range.contains(index), found.last.map({ $0.index < index }) ?? true,
+                    let entry = try entry(replica, index, at: run.positions[offset]),
+                    entry.type == .record, let record = try? EntryRecord(encoded: entry.payload),
+                    record.entity == entity
+                else { continue }
+                found.append((index, record))
+            }
+        }
+        let segment = try connection.prepare(
+            Segment.select + " WHERE replica = \(replica) AND first_index < ?1 ORDER BY first_index")
+        segment.bind(1, range.upperBound.rawValue)
+        while try segment.step() {
+            // Most segments do not contain the entity, so their positions need not be decoded.
+            guard !PositionCodec.offsets(of: hash, in: segment.borrowed(5)).isEmpty else { continue }
+            try collect(Segment(segment, path: connection.path).run)
+        }
+        if let run { try collect(run) }
+        return found
+    }
+
+    func lastSegment(_ replica: Int64) throws(JournalError) -> Segment? {
+        segmentLast.bind(1, replica)
+        return try one(segmentLast)
+    }
+
+    func firstSegment(_ replica: Int64) throws(JournalError) -> Segment? {
+        segmentFirst.bind(1, replica)
+        return try one(segmentFirst)
+    }
+
+    func segment(_ replica: Int64, containing index: LogIndex) throws(JournalError) -> Segment? {
+        segmentAt.bind(1, replica)
+        segmentAt.bind(2, index.rawValue)
+        return try one(segmentAt)
+    }
+
+    private func one(_ statement: Statement) throws(JournalError) -> Segment? {
+        guard try statement.step() else { return nil }
+        defer { statement.reset() }
+        return try Segment(statement, path: connection.path)
+    }
+}
+
+/// A row of `segments`: the positions of a run of one replica's entries.
+struct Segment {
+    static let select = "SELECT id, replica, first_index, count, positions, entities FROM segments"
+
+    let id: Int64
+    let replica: Int64
+    var first: LogIndex
+    var positions: [Int64]
+    var hashes: [UInt32]
+
+    init(_ row: Statement, path: String) throws(JournalError) {
+        id = row.integer(0)
+        replica = row.integer(1)
+        first = LogIndex(row.unsigned(2))
+        let count = Int(row.integer(3))
+        guard count > 0, first.rawValue > 0, first.rawValue < 1 << 62, count < 1 << 32,
+            let positions = PositionCodec.decode(row.borrowed(4), count: count),
+            let hashes = PositionCodec.decodeHashes(row.borrowed(5), count: count)
+        else { throw .corrupt(path, "segment \(id) of replica \(replica) is malformed") }
+        self.positions = positions
+        self.hashes = hashes
+    }
+
+    /// The index after the last.
+    var end: LogIndex { first + positions.count }
+
+    var run: PositionIndex.Run { PositionIndex.Run(first: first, positions: positions, hashes: hashes) }
+
+    func contains(_ replica: Int64, _ index: LogIndex) -> Bool {
+        replica == self.replica && index >= first && index < end
+    }
+}
+
+/// The positions of each replica's newest entries, which no row of `segments` lists yet.
+///
+/// Written by the journal's writing thread and read by all. It may be ahead of what is committed, so readers check that
+/// the row they find is the expected one, and stop if there is none.
+final class PositionIndex: Sendable {
+    /// Contiguous entries from `first` on.
+    struct Run: Sendable {
+        var first: LogIndex
+        var positions: [Int64] = []
+        var hashes: [UInt32] = []
+
+        /// The index after the last.
+        var end: LogIndex { first + positions.count }
+    }
+
+    private let runs = Mutex<[Int64: Run]>([:])
+
+    func append(_ replica: Int64, at first: LogIndex, positions: Range<Int64>, hashes: [UInt32]) {
+        runs.withLock { runs in
+            runs[replica, default: Run(first: first)].positions.append(contentsOf: positions)
+            runs[replica]?.hashes.append(contentsOf: hashes)
+        }
+    }
+
+    /// Removes the entries from `from` on and returns their positions.
+    func truncate(_ replica: Int64, from: LogIndex) -> [Int64] {
+        runs.withLock { runs in
+            guard let run = runs[replica], from < run.end else { return [] }
+            let kept = max(0, from - run.first)
+            let dropped = Array(run.positions[kept...])
+            if kept == 0 {
+                runs[replica] = nil
+            } else {
+                runs[replica]?.positions.removeLast(dropped.count)
+                runs[replica]?.hashes.removeLast(dropped.count)
+            }
+            return dropped
+        }
+    }
+
+    func run(_ replica: Int64) -> Run? { runs.withLock { $0[replica] } }
+
+    /// Up to `limit` entries from `from` on; nil if the first is not in the index.
+    func positions(_ replica: Int64, from: LogIndex, limit: Int) -> ArraySlice<Int64>? {
+        runs.withLock { runs in
+            guard let run = runs[replica], from >= run.first, from < run.end else { return nil }
+            return run.positions[(from - run.first)...].prefix(limit)
+        }
+    }
+
+    /// Clears the entity hashes of these entries.
+    func forgetHashes(_ replica: Int64, of entries: [LogIndex]) {
+        runs.withLock { runs in
+            guard let run = runs[replica] else { return }
+            for entry in entries where entry >= run.first && entry < run.end {
+                runs[replica]!.hashes[entry - run.first] = 0
+            }
+        }
+    }
+
+    /// All runs, by replica.
+    var all: [(replica: Int64, run: Run)] {
+        runs.withLock { runs in runs.map { ($0.key, $0.value) } }.sorted { $0.replica < $1.replica }
+    }
+
+    func removeAll() { runs.withLock { $0.removeAll(keepingCapacity: true) } }
+
+}
+
+/// Encodes the two blobs of a row of `segments`: ascending positions as LEB128 differences, and a 32-bit little-endian
+/// hash per entry.
+enum PositionCodec {
+    static func encode(_ positions: some Collection<Int64>) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(positions.count * 2 + 8)
+        var previous: Int64 = 0
+        for position in positions {
+            precondition(position > previous, "position \(position) after \(previous)")
+            var difference = UInt64(position - previous)
+            while difference >= 0x80 {
+                bytes.append(UInt8(truncatingIfNeeded: difference) | 0x80)
+                difference >>= 7
+            }
+            bytes.append(UInt8(difference))
+            previous = position
+        }
+        return bytes
+    }
+
+    /// Nil unless the bytes are exactly `count` ascending positions.
+    static func decode(_ bytes: UnsafeRawBufferPointer, count: Int) -> [Int64]? {
+        guard count >= 0, count <= bytes.count else { return nil }
+        var positions: [Int64] = []
+        positions.reserveCapacity(count)
+        var previous: Int64 = 0
+        var offset = 0
+        while offset < bytes.count {
+            var difference: UInt64 = 0
+            var shift: UInt64 = 0
+            while true {
+                guard offset < bytes.count, shift < 63 else { return nil }
+                let byte = bytes[offset]
+                offset += 1
+                difference |= UInt64(byte & 0x7f) << shift
+                if byte < 0x80 { break }
+                shift += 7
+            }
+            let (position, overflow) = previous.addingReportingOverflow(Int64(difference))
+            guard !overflow, difference > 0 else { return nil }
+            positions.append(position)
+            previous = position
+        }
+        return positions.count == count ? positions : nil
+    }
+
+    static func encode(hashes: some Collection<UInt32>) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(hashes.count * 4)
+        for hash in hashes { withUnsafeBytes(of: hash.littleEndian) { bytes.append(contentsOf: $0) } }
+        return bytes
+    }
+
+    /// The indexes at which `hash` occurs, ascending.
+    static func offsets(of hash: UInt32, in bytes: UnsafeRawBufferPointer) -> [Int] {
+        var offsets: [Int] = []
+        let wanted = hash.littleEndian
+        // A plain loop for speed, as this runs over every hash of the file.
+        var offset = 0
+        let count = bytes.count / 4
+        while offset < count {
+            if bytes.loadUnaligned(fromByteOffset: offset * 4, as: UInt32.self) == wanted { offsets.append(offset) }
+            offset += 1
+        }
+        return offsets
+    }
+
+    /// Nil unless the bytes are exactly `count` hashes.
+    static func decodeHashes(_ bytes: UnsafeRawBufferPointer, count: Int) -> [UInt32]? {
+        guard bytes.count == 4 * count else { return nil }
+        return (0..<count).map {
+            UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: $0 * 4, as: UInt32.self))
+        }
+    }
+}
