@@ -75,46 +75,46 @@ import Testing
 @Suite struct DurabilityTests {
     @Test("A batch counts as far as the log went when it was submitted") func marks() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
-        durability.handOut()
-        let settled1 = durability.settle(PersistenceMark(sequence: 1, lastIndex: LogIndex(5), incarnation: 1))
+        durability.countOutput()
+        let settled1 = durability.confirm(PersistenceMark(sequence: 1, lastIndex: LogIndex(5), incarnation: 1))
         #expect(settled1)
         #expect(durability.index == LogIndex(5))
-        let settled2 = durability.settle(PersistenceMark(sequence: 1, lastIndex: LogIndex(9), incarnation: 1))
+        let settled2 = durability.confirm(PersistenceMark(sequence: 1, lastIndex: LogIndex(9), incarnation: 1))
         #expect(!settled2)
         #expect(durability.index == LogIndex(5))
     }
 
     @Test("An entry that was cut off and came back is not durable by its first life") func secondLife() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
-        durability.handOut()  // 4 and 5
+        durability.countOutput()  // 4 and 5
         let first = PersistenceMark(sequence: durability.sequence, lastIndex: LogIndex(5), incarnation: 1)
-        durability.handOutTruncation(from: LogIndex(5))
-        durability.handOut()  // another 5
-        durability.handOutTruncation(from: LogIndex(5))
-        durability.handOut()  // the first 5 again
+        durability.countTruncation(from: LogIndex(5))
+        durability.countOutput()  // another 5
+        durability.countTruncation(from: LogIndex(5))
+        durability.countOutput()  // the first 5 again
         let second = PersistenceMark(sequence: durability.sequence, lastIndex: LogIndex(5), incarnation: 1)
-        let settled3 = durability.settle(first)
+        let settled3 = durability.confirm(first)
         #expect(settled3)
         #expect(durability.index == LogIndex(4))
-        let settled4 = durability.settle(second)
+        let settled4 = durability.confirm(second)
         #expect(settled4)
         #expect(durability.index == LogIndex(5))
     }
 
     @Test("A mark of another replica proves nothing, whatever its number") func otherReplica() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
-        durability.handOut()
+        durability.countOutput()
         for sequence: UInt64 in [1, 900] {
-            let isNews = durability.settle(PersistenceMark(sequence: sequence, lastIndex: LogIndex(9), incarnation: 2))
+            let isNews = durability.confirm(PersistenceMark(sequence: sequence, lastIndex: LogIndex(9), incarnation: 2))
             #expect(!isNews && durability.index == LogIndex(3))
         }
     }
 
     @Test("A cut takes durability back at once") func cut() {
         var durability = Durability(index: LogIndex(9), incarnation: 1)
-        durability.handOutTruncation(from: LogIndex(7))
+        durability.countTruncation(from: LogIndex(7))
         #expect(durability.index == LogIndex(6))
-        let settled5 = durability.settle(PersistenceMark(sequence: 1, lastIndex: LogIndex(6), incarnation: 1))
+        let settled5 = durability.confirm(PersistenceMark(sequence: 1, lastIndex: LogIndex(6), incarnation: 1))
         #expect(settled5)
         #expect(durability.index == LogIndex(6))
     }

@@ -1,6 +1,7 @@
 import HoldfastPrimitives
-import HoldfastRaft
 import Testing
+
+@testable import HoldfastRaft
 
 /// An idle group sends nothing, and every event wakes it (hazard many-groups).
 @Suite("Rest") struct QuiescenceTests {

@@ -79,10 +79,10 @@ final class Subject {
 
     /// Begins a change of members; returns the code if it is refused.
     @discardableResult
-    func change(_ change: ConfigurationChange) -> ConfigurationRefusal.Code? {
-        var code: ConfigurationRefusal.Code?
+    func change(_ change: ConfigurationChange) -> ChangeRefusal.Code? {
+        var code: ChangeRefusal.Code?
         does { raft, outputs in
-            do throws(ConfigurationRefusal) { _ = try raft.changeConfiguration(change, into: &outputs) } catch {
+            do throws(ChangeRefusal) { _ = try raft.changeConfiguration(change, into: &outputs) } catch {
                 code = error.code
             }
         }

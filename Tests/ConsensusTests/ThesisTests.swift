@@ -1,6 +1,7 @@
 import HoldfastPrimitives
-import HoldfastRaft
 import Testing
+
+@testable import HoldfastRaft
 
 /// Ongaro, Consensus: Bridging Theory and Practice: §3.10, §4, §6.2 and §6.4; the Raft paper's §6 and §8.
 @Suite("Ongaro's thesis: membership, transfer, reads") struct ThesisTests {
@@ -15,10 +16,10 @@ import Testing
     // MARK: §3.10 Leadership transfer
 
     @Test("§3.10 Unfit targets are refused") func unfitTargets() {
-        func refusal(_ leader: Subject, _ target: UInt32) -> TransferRefusal.Code? {
-            var code: TransferRefusal.Code?
+        func refusal(_ leader: Subject, _ target: UInt32) -> ChangeRefusal.Code? {
+            var code: ChangeRefusal.Code?
             leader.does { raft, outputs in
-                do throws(TransferRefusal) {
+                do throws(ChangeRefusal) {
                     try raft.transferLeadership(to: NodeID(target), now: at(2_000), into: &outputs)
                 } catch { code = error.code }
             }
@@ -30,7 +31,7 @@ import Testing
         leader.lost(2, at(2_000))
         #expect(refusal(leader, 2) == .targetLost)
         #expect(refusal(leader, 3) == nil)
-        #expect(refusal(leader, 3) == .alreadyTransferring)
+        #expect(refusal(leader, 3) == .transferring)
         #expect(leader.change(.remove(NodeID(4))) == .transferring)
         // The target's connection closes, so the leader stops waiting for it.
         leader.lost(3, at(2_001))

@@ -59,10 +59,6 @@ public struct Outputs: Sendable {
         public var token: UInt64
         /// Whether this node was the leader at some moment after the read arrived. If not, it must not answer.
         public var isConfirmed: Bool
-        public init(token: UInt64, isConfirmed: Bool) {
-            self.token = token
-            self.isConfirmed = isConfirmed
-        }
     }
 
     public struct EntryLoad: Hashable, Sendable {
@@ -72,11 +68,6 @@ public struct Outputs: Sendable {
         public var from: LogIndex
         /// No entry after this one.
         public var through: LogIndex
-        public init(peer: NodeID, from: LogIndex, through: LogIndex) {
-            self.peer = peer
-            self.from = from
-            self.through = through
-        }
     }
 
     /// Whether there is nothing to do. Always inlined, as a call would copy the value.
@@ -108,4 +99,19 @@ public struct Outputs: Sendable {
 
     /// Elements.
     private static var keptCapacity: Int { 128 }
+}
+
+/// A point in the sequence of a group's outputs.
+///
+/// The shell takes `RaftGroup.persistenceMark` when it submits a batch with every output so far, and passes it to
+/// `persisted(_:now:into:)` once that batch is durable. An index and term would not be enough: an entry may be
+/// truncated and appended again, and only its first copy may be durable.
+public struct PersistenceMark: Hashable, Sendable {
+    /// Counts the outputs: hard state, truncations, entries, snapshots.
+    public var sequence: UInt64
+    /// The log's last index at that point.
+    public var lastIndex: LogIndex
+    /// The replica of the mark: one of an earlier replica says nothing about the current one.
+    public var incarnation: UInt64
+
 }

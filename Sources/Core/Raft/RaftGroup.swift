@@ -135,23 +135,11 @@ public struct RaftGroup: Sendable {
         commit = restored.commit
         applied = base.index
         adoptConfiguration()
-        if isVoter, configuration.voters.count == 1 { electionDeadline = now } else { armElection(now) }
+        if isSoleVoter { electionDeadline = now } else { armElection(now) }
     }
-}
 
-/// A read that a quorum's answer to `round` confirms.
-struct StartedRead: Sendable {
-    var round: UInt64
-    var token: UInt64
-}
+    // MARK: Messages and terms
 
-/// A hand-over of leadership under way.
-struct Transfer: Sendable {
-    var target: NodeID
-    var deadline: Instant
-}
-
-extension RaftGroup {
     /// Handles a message of the member `from`, or of a former or future member.
     public mutating func receive(_ message: Message, from: NodeID, now: Instant, into outputs: inout Outputs) {
         guard from != node else { return }
@@ -185,7 +173,7 @@ extension RaftGroup {
     ) {
         precondition(newTerm >= term, "group \(group): term \(newTerm) after \(term)")
         let wasLeader = role == .leader
-        let wasAsleep = isQuiescent
+        let wasQuiescent = isQuiescent
         if newTerm > term {
             setTerm(newTerm, vote: nil, into: &outputs)
         } else if role == .follower, leader == newLeader {
@@ -196,7 +184,7 @@ extension RaftGroup {
         isQuiescent = false
         outputs.statusChanged = true
         if wasLeader { dropLeadership(into: &outputs) }
-        if wasLeader || wasAsleep { armElection(now) }
+        if wasLeader || wasQuiescent { armElection(now) }
     }
 
     mutating func setTerm(_ newTerm: Term, vote newVote: NodeID?, into outputs: inout Outputs) {
@@ -214,7 +202,7 @@ extension RaftGroup {
     mutating func setVote(_ newVote: NodeID?, into outputs: inout Outputs) {
         vote = newVote
         outputs.hardStateChanged = true
-        durability.handOut()
+        durability.countOutput()
     }
 
     private mutating func dropLeadership(into outputs: inout Outputs) {
@@ -268,6 +256,18 @@ extension RaftGroup {
         }
         return slot
     }
+}
+
+/// A read that a quorum's answer to `round` confirms.
+struct StartedRead: Sendable {
+    var round: UInt64
+    var token: UInt64
+}
+
+/// A hand-over of leadership under way.
+struct Transfer: Sendable {
+    var target: NodeID
+    var deadline: Instant
 }
 
 extension Message {

@@ -1,6 +1,6 @@
 internal import HoldfastPrimitives
 
-/// Standing for election: PreVote (thesis §9.6), then the vote itself.
+/// Elections: PreVote (thesis §9.6), then the vote itself.
 extension RaftGroup {
     /// Voters campaign. So does a node whose removal is in its log and not committed, as until then nobody else may
     /// have a log that can win (thesis §4.2.2, figure 4.6); it does not count its own vote. A replica that lacks
@@ -35,6 +35,13 @@ extension RaftGroup {
         countBallots(now: now, into: &outputs)
     }
 
+    /// Campaigns at once: a new group never had a leader that this could disturb.
+    public mutating func standAsFirst(now: Instant, into outputs: inout Outputs) {
+        guard role != .leader, isVoter, mayCampaign, leader == nil, log.last.index == .zero else { return }
+        becomeCandidate(isTransfer: false, now: now, into: &outputs)
+        countBallots(now: now, into: &outputs)
+    }
+
     /// A learner cannot stand, but its request wakes an idle leader whose messages it may have missed.
     private func askLeader(into outputs: inout Outputs) {
         guard let leader, let slot = peers.slot(of: leader) else { return }
@@ -44,7 +51,7 @@ extension RaftGroup {
     }
 
     /// Begins a new term and asks for votes, once the vote for itself is durable.
-    mutating func stand(isTransfer: Bool, now: Instant, into outputs: inout Outputs) {
+    mutating func becomeCandidate(isTransfer: Bool, now: Instant, into outputs: inout Outputs) {
         role = .candidate
         leader = nil
         isQuiescent = false
@@ -80,7 +87,9 @@ extension RaftGroup {
         guard role == .candidate || role == .preCandidate else { return }
         // Its own vote counts when it is durable; a PreVote binds nobody.
         var granted =
-            isVoter && (role == .preCandidate || durability.settled >= voteSequence || isBroken(.standBeforeDurable))
+            isVoter
+                && (role == .preCandidate || durability.durableSequence >= voteSequence
+                    || isBroken(.standBeforeDurable))
             ? 1 : 0
         var open = isVoter ? 1 - granted : 0
         var rejected = 0
@@ -93,18 +102,18 @@ extension RaftGroup {
         }
         if granted >= configuration.majority {
             if role == .preCandidate {
-                stand(isTransfer: false, now: now, into: &outputs)
+                becomeCandidate(isTransfer: false, now: now, into: &outputs)
             } else {
                 becomeLeader(now: now, into: &outputs)
             }
         } else if rejected > 0, granted + open < configuration.majority {
-            giveWay(now: now, into: &outputs)
+            concede(now: now, into: &outputs)
         }
     }
 
     /// After a split vote, tries again soon; PreVote then lets only one candidate through. A refused PreVote is not
     /// repeated soon: there is a leader, or a better candidate.
-    private mutating func giveWay(now: Instant, into outputs: inout Outputs) {
+    private mutating func concede(now: Instant, into outputs: inout Outputs) {
         if role == .candidate { electionDeadline = min(electionDeadline, now + shortDelay(from: 1, to: 4)) }
         role = .follower
         outputs.statusChanged = true
@@ -130,13 +139,12 @@ extension RaftGroup {
         heartbeatDeadline = now + settings.heartbeatInterval
         termStart = log.last.index.next
         append(.empty, [], into: &outputs)
-        for slot in peers.indices { fill(slot, into: &outputs) }
+        for slot in peers.indices { sendEntries(slot, into: &outputs) }
         advanceCommit(now: now, into: &outputs)
     }
-}
 
-/// Answers to candidates, and the voters' responses.
-extension RaftGroup {
+    // MARK: Voting
+
     /// A node votes whatever its own configuration says of it or of the candidate: its configuration may be out of date
     /// (thesis §4.2.3).
     mutating func receive(_ request: VoteRequest, from: NodeID, now: Instant, into outputs: inout Outputs) {
@@ -154,8 +162,8 @@ extension RaftGroup {
             becomeFollower(term: request.term, leader: nil, now: now, into: &outputs)
         }
         let isFree = vote == from || (vote == nil && leader == nil) || isBroken(.voteTwice)
-        let isStanding = role == .candidate || role == .leader
-        let grants = request.term == term && !isStanding && isFree && isUpToDate(request)
+        let isCandidateOrLeader = role == .candidate || role == .leader
+        let grants = request.term == term && !isCandidateOrLeader && isFree && isUpToDate(request)
         if grants {
             if vote != from { setVote(from, into: &outputs) }
             if role == .preCandidate {

@@ -27,7 +27,7 @@ extension RaftGroup {
         guard !isQuiescent else { return }
         if role == .leader {
             armLeader(now)
-        } else if !(isVoter && configuration.voters.count == 1) {
+        } else if !isSoleVoter {
             // A sole voter waits for nobody.
             armElection(now)
         }
@@ -58,12 +58,12 @@ extension RaftGroup {
 
     private mutating func heartbeat(now: Instant, into outputs: inout Outputs) {
         heartbeatDeadline = now + settings.heartbeatInterval
-        let rests = canRest
-        for slot in peers.indices where !(rests && peers[slot].isLost) {
-            sendHeartbeat(slot, isQuiescent: rests, into: &outputs)
+        let quiesces = canQuiesce
+        for slot in peers.indices where !(quiesces && peers[slot].isLost) {
+            sendHeartbeat(slot, isQuiescent: quiesces, into: &outputs)
             finishTransfer(slot, into: &outputs)
         }
-        if rests { rest() }
+        if quiesces { quiesce() }
     }
 
     func sendHeartbeat(_ slot: Int, isQuiescent: Bool = false, into outputs: inout Outputs) {
@@ -100,7 +100,7 @@ extension RaftGroup {
         echoedRound = max(echoedRound, heartbeat.round)
         if heartbeat.commit > commit { advanceCommit(to: heartbeat.commit, into: &outputs) }
         if heartbeat.isQuiescent, heartbeat.commit == log.last.index, durability.index == log.last.index {
-            rest()
+            quiesce()
         } else {
             respondToHeartbeat(from, into: &outputs)
         }
@@ -110,7 +110,7 @@ extension RaftGroup {
 
     /// Everything is replicated and committed, nothing is pending, and a quorum is reachable. Peers whose processes are
     /// gone do not count: when they return, `peerReached` wakes the group.
-    private var canRest: Bool {
+    private var canQuiesce: Bool {
         guard commit == log.last.index, durability.index == commit, isServing, transfer == nil else { return false }
         guard waitingReads.isEmpty, startedReads.isEmpty else { return false }
         for peer in peers where !peer.isLost {
@@ -121,7 +121,7 @@ extension RaftGroup {
         return count >= configuration.majority
     }
 
-    private mutating func rest() {
+    private mutating func quiesce() {
         isQuiescent = true
         // While the group was idle, the peers' processes sent pulses for it, so the peers are not silent.
         for slot in peers.indices where !peers[slot].isLost { peers[slot].isActive = true }
@@ -181,7 +181,7 @@ extension RaftGroup {
                 peers[slot].becomeProbe(next: peers[slot].match.next)
             }
             sendHeartbeat(slot, into: &outputs)
-            fill(slot, into: &outputs)
+            sendEntries(slot, into: &outputs)
         case .candidate, .preCandidate:
             if !peers[slot].isLearner, peers[slot].ballot == .open { requestVote(slot, into: &outputs) }
         case .follower: break

@@ -20,61 +20,9 @@ public struct Configuration: Hashable, Sendable {
     /// The number of votes or acknowledgements that decides: more than half of the voters.
     public var majority: Int { voters.count / 2 + 1 }
     public func contains(_ node: NodeID) -> Bool { voters.contains(node) || learners.contains(node) }
-}
 
-/// One single-server change (thesis §4.1): any majorities of the old and the new configuration overlap.
-public enum ConfigurationChange: Hashable, Sendable {
-    case addLearner(NodeID)
-    /// Turns a learner into a voter. Refused until it has caught up.
-    case promote(NodeID)
-    /// Removes a voter or a learner. The last voter stays.
-    case remove(NodeID)
-}
+    // MARK: Encoding
 
-/// The configurations that the log's window has seen, oldest first. The last one is in force, committed or not (thesis
-/// §4.1).
-struct ConfigurationHistory: Sendable {
-    private struct Record: Sendable {
-        var index: LogIndex
-        var configuration: Configuration
-    }
-
-    /// Never empty: the first is that of the window's base.
-    private var records: [Record]
-
-    init(_ configuration: Configuration, at index: LogIndex) {
-        records = [Record(index: index, configuration: configuration)]
-    }
-
-    var current: Configuration { records[records.count - 1].configuration }
-    /// The entry that set `current`.
-    var currentIndex: LogIndex { records[records.count - 1].index }
-
-    /// The configuration in force at `index`, which is not before the window's base.
-    func configuration(at index: LogIndex) -> Configuration {
-        for record in records.reversed() where record.index <= index { return record.configuration }
-        preconditionFailure("no configuration is known at \(index), before \(records[0].index)")
-    }
-
-    mutating func append(_ configuration: Configuration, at index: LogIndex) {
-        precondition(index > currentIndex, "configuration at \(index) after \(currentIndex)")
-        records.append(Record(index: index, configuration: configuration))
-    }
-
-    /// Goes back to what was in force before `index`. True if that changes anything.
-    mutating func truncate(from index: LogIndex) -> Bool {
-        let count = records.count
-        while records.count > 1, currentIndex >= index { records.removeLast() }
-        return records.count < count
-    }
-
-    /// Forgets what was superseded at or before `index`.
-    mutating func trim(through index: LogIndex) {
-        while records.count > 1, records[1].index <= index { records.removeFirst() }
-    }
-}
-
-extension Configuration {
     /// The payload of a configuration entry: `{"voters":[1,2],"learners":[3]}`, without spaces, numbers ascending.
     public func encoded() -> [UInt8] {
         Array("{\"voters\":\(Self.list(voters)),\"learners\":\(Self.list(learners))}".utf8)
@@ -156,5 +104,57 @@ extension Configuration {
         }
 
         private var peek: UInt8? { offset < bytes.count ? bytes[offset] : nil }
+    }
+}
+
+/// One single-server change (thesis §4.1): any majorities of the old and the new configuration overlap.
+public enum ConfigurationChange: Hashable, Sendable {
+    case addLearner(NodeID)
+    /// Turns a learner into a voter. Refused until it has caught up.
+    case promote(NodeID)
+    /// Removes a voter or a learner. The last voter stays.
+    case remove(NodeID)
+}
+
+/// The configurations that the log's window has seen, oldest first. The last one is in force, committed or not (thesis
+/// §4.1).
+struct ConfigurationHistory: Sendable {
+    private struct Record: Sendable {
+        var index: LogIndex
+        var configuration: Configuration
+    }
+
+    /// Never empty: the first is that of the window's base.
+    private var records: [Record]
+
+    init(_ configuration: Configuration, at index: LogIndex) {
+        records = [Record(index: index, configuration: configuration)]
+    }
+
+    var current: Configuration { records[records.count - 1].configuration }
+    /// The entry that set `current`.
+    var currentIndex: LogIndex { records[records.count - 1].index }
+
+    /// The configuration in force at `index`, which is not before the window's base.
+    func configuration(at index: LogIndex) -> Configuration {
+        for record in records.reversed() where record.index <= index { return record.configuration }
+        preconditionFailure("no configuration is known at \(index), before \(records[0].index)")
+    }
+
+    mutating func append(_ configuration: Configuration, at index: LogIndex) {
+        precondition(index > currentIndex, "configuration at \(index) after \(currentIndex)")
+        records.append(Record(index: index, configuration: configuration))
+    }
+
+    /// Goes back to what was in force before `index`. True if that changes anything.
+    mutating func truncate(from index: LogIndex) -> Bool {
+        let count = records.count
+        while records.count > 1, currentIndex >= index { records.removeLast() }
+        return records.count < count
+    }
+
+    /// Forgets what was superseded at or before `index`.
+    mutating func trim(through index: LogIndex) {
+        while records.count > 1, records[1].index <= index { records.removeFirst() }
     }
 }

@@ -1,6 +1,6 @@
 public import HoldfastPrimitives
 
-/// Changing the members, one at a time (thesis §4).
+/// Changes of the members, one at a time (thesis §4), and of the leader.
 extension RaftGroup {
     /// Appends the configuration that `change` leads to. Each node uses it as soon as it is in its log; the change is
     /// done when it is committed.
@@ -10,19 +10,19 @@ extension RaftGroup {
     /// - Throws: if the change cannot begin.
     public mutating func changeConfiguration(
         _ change: ConfigurationChange, into outputs: inout Outputs
-    ) throws(ConfigurationRefusal) -> LogIndex {
+    ) throws(ChangeRefusal) -> LogIndex {
         guard role == .leader else {
-            throw ConfigurationRefusal(.notLeader, "node \(node) does not lead group \(group)")
+            throw ChangeRefusal(.notLeader, "node \(node) does not lead group \(group)")
         }
         guard transfer == nil else {
-            throw ConfigurationRefusal(.transferring, "group \(group) is being handed over")
+            throw ChangeRefusal(.transferring, "group \(group) is being handed over")
         }
         guard isServing else {
-            throw ConfigurationRefusal(
+            throw ChangeRefusal(
                 .notServing, "the leader of group \(group) has committed nothing in its term yet")
         }
         guard configurations.currentIndex <= commit else {
-            throw ConfigurationRefusal(
+            throw ChangeRefusal(
                 .changePending,
                 "group \(group) has not committed the change of members at \(configurations.currentIndex)")
         }
@@ -35,20 +35,20 @@ extension RaftGroup {
         return index
     }
 
-    private func configuration(after change: ConfigurationChange) throws(ConfigurationRefusal) -> Configuration {
+    private func configuration(after change: ConfigurationChange) throws(ChangeRefusal) -> Configuration {
         let current = configuration
         switch change {
         case .addLearner(let added):
             guard !current.contains(added) else {
-                throw ConfigurationRefusal(.alreadyDone, "node \(added) is a member of group \(group)")
+                throw ChangeRefusal(.alreadyDone, "node \(added) is a member of group \(group)")
             }
             return Configuration(voters: current.voters, learners: current.learners + [added])
         case .promote(let promoted):
             guard !current.voters.contains(promoted) else {
-                throw ConfigurationRefusal(.alreadyDone, "node \(promoted) is a voter of group \(group)")
+                throw ChangeRefusal(.alreadyDone, "node \(promoted) is a voter of group \(group)")
             }
             guard let slot = peers.slot(of: promoted), current.learners.contains(promoted) else {
-                throw ConfigurationRefusal(.notLearner, "node \(promoted) is no learner of group \(group)")
+                throw ChangeRefusal(.notLearner, "node \(promoted) is no learner of group \(group)")
             }
             let learner = peers[slot]
             let lag = log.last.index - learner.match
@@ -57,17 +57,17 @@ extension RaftGroup {
             guard learner.isRecentlyActive, learner.flow == .replicate || lag == 0, lag <= settings.promotionLagMax,
                 learner.match >= configurations.currentIndex
             else {
-                throw ConfigurationRefusal(
+                throw ChangeRefusal(
                     .notCaughtUp, "node \(promoted) is \(lag) entries behind in group \(group)")
             }
             return Configuration(
                 voters: current.voters + [promoted], learners: current.learners.filter { $0 != promoted })
         case .remove(let removed):
             guard current.contains(removed) else {
-                throw ConfigurationRefusal(.alreadyDone, "node \(removed) is no member of group \(group)")
+                throw ChangeRefusal(.alreadyDone, "node \(removed) is no member of group \(group)")
             }
             guard current.voters != [removed] else {
-                throw ConfigurationRefusal(.lastVoter, "node \(removed) is the last voter of group \(group)")
+                throw ChangeRefusal(.lastVoter, "node \(removed) is the last voter of group \(group)")
             }
             if isBroken(.changeTwoMembers), current.voters.count > 2,
                 let other = current.voters.last(where: { $0 != removed && $0 != node })
@@ -110,16 +110,15 @@ extension RaftGroup {
     /// Its own removal is committed: tells the others, asks the best of them to take over, and becomes a follower.
     mutating func resign(now: Instant, into outputs: inout Outputs) {
         for slot in peers.indices { sendHeartbeat(slot, into: &outputs) }
-        let heir = peers.first { !$0.isLearner && $0.isRecentlyActive && $0.match == log.last.index }
-        if let heir {
-            outputs.messages.append(Outputs.Addressed(to: heir.node, message: .timeoutNow(term: term)))
+        let successor = peers.first { !$0.isLearner && $0.isRecentlyActive && $0.match == log.last.index }
+        if let successor {
+            outputs.messages.append(Outputs.Addressed(to: successor.node, message: .timeoutNow(term: term)))
         }
         becomeFollower(term: term, leader: nil, now: now, into: &outputs)
     }
-}
 
-/// Leadership transfer (thesis §3.10).
-extension RaftGroup {
+    // MARK: Leadership transfer (thesis §3.10)
+
     /// Stops proposals, brings `target` up to date, and asks it to campaign at once. Abandoned after an election
     /// time-out.
     ///
@@ -128,21 +127,21 @@ extension RaftGroup {
     /// - Throws: if the transfer cannot begin.
     public mutating func transferLeadership(
         to target: NodeID, now: Instant, into outputs: inout Outputs
-    ) throws(TransferRefusal) {
-        guard role == .leader else { throw TransferRefusal(.notLeader, "node \(node) does not lead group \(group)") }
+    ) throws(ChangeRefusal) {
+        guard role == .leader else { throw ChangeRefusal(.notLeader, "node \(node) does not lead group \(group)") }
         guard let slot = peers.slot(of: target), !peers[slot].isLearner else {
-            throw TransferRefusal(.unfitTarget, "node \(target) is not another voter of group \(group)")
+            throw ChangeRefusal(.unfitTarget, "node \(target) is not another voter of group \(group)")
         }
         guard !peers[slot].isLost else {
-            throw TransferRefusal(.targetLost, "node \(target) is not connected")
+            throw ChangeRefusal(.targetLost, "node \(target) is not connected")
         }
         guard transfer == nil else {
-            throw TransferRefusal(.alreadyTransferring, "group \(group) is being handed over already")
+            throw ChangeRefusal(.transferring, "group \(group) is being handed over already")
         }
         wake(now)
         if !areTimersArmed { armLeader(now) }
         transfer = Transfer(target: target, deadline: now + settings.electionTimeout)
-        fill(slot, into: &outputs)
+        sendEntries(slot, into: &outputs)
         finishTransfer(slot, into: &outputs)
     }
 
@@ -152,70 +151,42 @@ extension RaftGroup {
         outputs.messages.append(Outputs.Addressed(to: transfer.target, message: .timeoutNow(term: term)))
     }
 
-    /// Campaigns at once: a new group never had a leader that this could disturb.
-    public mutating func standAsFirst(now: Instant, into outputs: inout Outputs) {
-        guard role != .leader, isVoter, mayCampaign, leader == nil, log.last.index == .zero else { return }
-        stand(isTransfer: false, now: now, into: &outputs)
-        countBallots(now: now, into: &outputs)
-    }
-
     mutating func receiveTimeoutNow(_ leaderTerm: Term, from: NodeID, now: Instant, into outputs: inout Outputs) {
         guard leaderTerm == term, role == .follower, isVoter, mayCampaign, leader == nil || leader == from else {
             return
         }
-        stand(isTransfer: true, now: now, into: &outputs)
+        becomeCandidate(isTransfer: true, now: now, into: &outputs)
         countBallots(now: now, into: &outputs)
     }
 }
 
-/// Why a change of members did not begin. Nothing has happened.
-public struct ConfigurationRefusal: Error, Hashable, Sendable, CustomStringConvertible {
-    public struct Code: RawRepresentable, Hashable, Sendable {
-        public let rawValue: String
-        public init(rawValue: String) { self.rawValue = rawValue }
-        public static let notLeader = Code(rawValue: "not-leader")
+/// Why a change of members or a leadership transfer did not begin. Nothing has happened.
+public struct ChangeRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+    public enum Code: Sendable {
+        case notLeader
+        /// A leadership transfer is under way.
+        case transferring
         /// No entry of the leader's own term is committed yet (Ongaro, raft-dev 2015: the single-server change bug).
-        public static let notServing = Code(rawValue: "not-serving")
-        /// The change before this one is not committed.
-        public static let changePending = Code(rawValue: "change-pending")
-        public static let transferring = Code(rawValue: "transferring")
+        case notServing
+        /// The previous change is not committed.
+        case changePending
         /// The change would change nothing.
-        public static let alreadyDone = Code(rawValue: "already-done")
+        case alreadyDone
         /// Only a learner can be promoted.
-        public static let notLearner = Code(rawValue: "not-learner")
-        public static let notCaughtUp = Code(rawValue: "not-caught-up")
-        public static let lastVoter = Code(rawValue: "last-voter")
+        case notLearner
+        case notCaughtUp
+        case lastVoter
+        /// The transfer's target is this node, a learner, or not a member.
+        case unfitTarget
+        /// The process of the transfer's target is known to be gone.
+        case targetLost
     }
 
-    public var code: Code
-    public var message: String
+    public let code: Code
+    public let description: String
 
-    public init(_ code: Code, _ message: String) {
+    init(_ code: Code, _ description: String) {
         self.code = code
-        self.message = message
+        self.description = description
     }
-    public var description: String { message }
-}
-
-/// Why a leadership transfer did not begin. Nothing has happened.
-public struct TransferRefusal: Error, Hashable, Sendable, CustomStringConvertible {
-    public struct Code: RawRepresentable, Hashable, Sendable {
-        public let rawValue: String
-        public init(rawValue: String) { self.rawValue = rawValue }
-        public static let notLeader = Code(rawValue: "not-leader")
-        /// The target is this node, a learner, or not a member.
-        public static let unfitTarget = Code(rawValue: "unfit-target")
-        /// The target's process is known to be gone.
-        public static let targetLost = Code(rawValue: "target-lost")
-        public static let alreadyTransferring = Code(rawValue: "already-transferring")
-    }
-
-    public var code: Code
-    public var message: String
-
-    public init(_ code: Code, _ message: String) {
-        self.code = code
-        self.message = message
-    }
-    public var description: String { message }
 }

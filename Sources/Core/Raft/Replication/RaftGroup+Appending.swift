@@ -70,15 +70,15 @@ extension RaftGroup {
             return nil
         }
         guard known < entries.count else { return false }
-        guard let news = verify(entries, from: known, after: previous, into: &outputs) else { return nil }
+        guard let newConfigurations = verify(entries, from: known, after: previous, into: &outputs) else { return nil }
         if entries[known].index <= log.last.index { truncate(from: entries[known].index, into: &outputs) }
         for position in known..<entries.count {
             log.append(entries[position])
             outputs.entries.append(entries[position])
         }
-        durability.handOut()
-        if !news.isEmpty {
-            for (configuration, index) in news { configurations.append(configuration, at: index) }
+        durability.countOutput()
+        if !newConfigurations.isEmpty {
+            for (configuration, index) in newConfigurations { configurations.append(configuration, at: index) }
             adoptConfiguration()
         }
         return true
@@ -124,10 +124,10 @@ extension RaftGroup {
     private mutating func truncate(from index: LogIndex, into outputs: inout Outputs) {
         precondition(
             index > commit,
-            "group \(group): node \(node) would cut its log at \(index), commit is \(commit), term \(term), leader "
+            "group \(group): node \(node) would truncate its log at \(index), commit is \(commit), term \(term), leader "
                 + "\(leader.map(\.description) ?? "unknown"), log \(log.base)..\(log.last)")
         log.truncate(from: index)
-        durability.handOutTruncation(from: index)
+        durability.countTruncation(from: index)
         while let last = outputs.entries.last, last.index >= index { outputs.entries.removeLast() }
         outputs.truncateFrom = min(outputs.truncateFrom ?? index, index)
         matched = min(matched, index.previous)
@@ -140,7 +140,7 @@ extension RaftGroup {
     /// restart in an older term and let that term's leader truncate what it acknowledged.
     mutating func acknowledge(into outputs: inout Outputs) {
         guard let leader, role == .follower else { return }
-        guard durability.settled >= termSequence || isBroken(.acknowledgeBeforeDurable) else {
+        guard durability.durableSequence >= termSequence || isBroken(.acknowledgeBeforeDurable) else {
             owesAcknowledgement = true
             return
         }
@@ -150,7 +150,7 @@ extension RaftGroup {
     }
 
     /// After a batch became durable: sends one acknowledgement if there is anything new.
-    mutating func acknowledgeNews(into outputs: inout Outputs) {
+    mutating func acknowledgeProgress(into outputs: inout Outputs) {
         guard owesAcknowledgement || min(matched, durability.index) > acknowledged else { return }
         acknowledge(into: &outputs)
     }

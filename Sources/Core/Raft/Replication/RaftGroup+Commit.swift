@@ -1,7 +1,7 @@
 internal import DequeModule
 public import HoldfastPrimitives
 
-/// The leader's own log, and what is committed.
+/// What a majority decides: which entries are committed, and which reads are confirmed.
 extension RaftGroup {
     /// Appends to the leader's log. Nothing is sent before `replicate`.
     /// - Parameter payload: an encoded `EntryRecord`, or nothing for `.empty`. Configurations go through
@@ -26,7 +26,7 @@ extension RaftGroup {
             following: log.last.checksum, term: term, index: log.last.index.next, type: type, payload: payload)
         log.append(entry)
         outputs.entries.append(entry)
-        durability.handOut()
+        durability.countOutput()
         uncommittedBytes += payload.count
         wakeWithoutTime()
         return entry.index
@@ -37,38 +37,38 @@ extension RaftGroup {
     /// - Parameter mark: `persistenceMark` when the batch was submitted. Marks arrive in order. One that arrives twice,
     ///   or belongs to an earlier replica of this group on this node, changes nothing.
     public mutating func persisted(_ mark: PersistenceMark, now: Instant, into outputs: inout Outputs) {
-        guard durability.settle(mark) else { return }
+        guard durability.confirm(mark) else { return }
         switch role {
         case .leader: advanceCommit(now: now, into: &outputs)
         case .candidate: countBallots(now: now, into: &outputs)
-        case .follower, .preCandidate: acknowledgeNews(into: &outputs)
+        case .follower, .preCandidate: acknowledgeProgress(into: &outputs)
         }
     }
 
     /// Commits what a majority has durably, if that includes an entry of the leader's own term (Raft §5.4.2, figure 8).
     mutating func advanceCommit(now: Instant, into outputs: inout Outputs) {
         guard role == .leader else { return }
-        let held = heldByMajority
-        guard held > commit, held >= termStart || isBroken(.commitOldTermByCount) else { return }
-        advanceCommit(to: held, into: &outputs)
+        let index = majorityIndex
+        guard index > commit, index >= termStart || isBroken(.commitOldTermByCount) else { return }
+        advanceCommit(to: index, into: &outputs)
         if configurations.currentIndex <= commit, !isVoter { resign(now: now, into: &outputs) }
     }
 
     /// The newest index that a majority of the voters has.
     ///
     /// Quadratic in the number of voters, which is small, and without an allocation.
-    private var heldByMajority: LogIndex {
+    private var majorityIndex: LogIndex {
         let majority = configuration.majority
         var best = commit
         let own = isBroken(.countOwnCopyBeforeDurable) ? log.last.index : durability.index
-        if isVoter, own > best, holders(of: own) >= majority { best = own }
+        if isVoter, own > best, copies(of: own) >= majority { best = own }
         for slot in peers.indices where !peers[slot].isLearner && peers[slot].match > best {
-            if holders(of: peers[slot].match) >= majority { best = peers[slot].match }
+            if copies(of: peers[slot].match) >= majority { best = peers[slot].match }
         }
         return best
     }
 
-    private func holders(of index: LogIndex) -> Int {
+    private func copies(of index: LogIndex) -> Int {
         let own = isBroken(.countOwnCopyBeforeDurable) ? log.last.index : durability.index
         var count = (isVoter || isBroken(.countRemovedLeader)) && own >= index ? 1 : 0
         for slot in peers.indices where peers[slot].match >= index {
@@ -118,11 +118,12 @@ extension RaftGroup {
 
     /// The journal has no entries before `index` any more.
     public mutating func trimmed(before index: LogIndex) { firstAvailable = max(firstAvailable, index) }
-}
 
-/// Linearizable reads without log entries: ReadIndex (thesis §6.4). A round is a number in every message of the leader,
-/// which every answer repeats, so reads need no messages of their own.
-extension RaftGroup {
+    // MARK: Reads
+
+    // Linearizable reads without log entries: ReadIndex (thesis §6.4). A round is a number in every message of the leader,
+    // which every answer repeats, so reads need no messages of their own.
+
     /// Asks whether this node leads. The answer is in `Outputs.reads`: confirmed once a quorum has answered a round
     /// that a later `replicate` began, so this node led after the call; not confirmed as soon as leadership is lost.
     ///
@@ -139,8 +140,6 @@ extension RaftGroup {
         waitingReads.append(token)
         wakeWithoutTime()
     }
-
-    private var isSoleVoter: Bool { isVoter && configuration.voters.count == 1 }
 
     /// True if a round has begun that must be sent to every voter.
     mutating func startReadRound(into outputs: inout Outputs) -> Bool {
@@ -176,4 +175,15 @@ extension RaftGroup {
         startedReads.removeAll()
         waitingReads.removeAll()
     }
+}
+
+/// The result of a proposal.
+public enum Proposal: Hashable, Sendable {
+    /// Appended at this place of the leader's log; it takes effect if exactly that entry (index and term) commits.
+    case appended(index: LogIndex, term: Term)
+    case notLeader
+    /// `RaftSettings.uncommittedBytesMax` is reached. Nothing was appended.
+    case overloaded
+    /// Leadership is being handed over. Nothing was appended.
+    case transferring
 }

@@ -1,7 +1,7 @@
 internal import DequeModule
 public import HoldfastPrimitives
 
-/// Sending the log to followers.
+/// The leader's side of replication (Raft §5.3).
 extension RaftGroup {
     /// Sends each peer all new entries within its window, and begins a read round if reads wait. Call it once after
     /// each turn in which the group was touched.
@@ -15,26 +15,28 @@ extension RaftGroup {
         let begins = startReadRound(into: &outputs)
         var shared = SharedBatch()
         for slot in peers.indices {
-            let count = fill(slot, sharing: &shared, into: &outputs)
+            let count = sendEntries(slot, sharing: &shared, into: &outputs)
             if begins, count == 0, !peers[slot].isLearner { sendHeartbeat(slot, into: &outputs) }
         }
     }
 
     /// The entries of the last message, shared by peers that are equally far.
-    struct SharedBatch {
+    private struct SharedBatch {
         var from = LogIndex.zero
         var entries: [Entry] = []
         var bytes = 0
     }
 
-    mutating func fill(_ slot: Int, into outputs: inout Outputs) {
+    mutating func sendEntries(_ slot: Int, into outputs: inout Outputs) {
         var shared = SharedBatch()
-        fill(slot, sharing: &shared, into: &outputs)
+        sendEntries(slot, sharing: &shared, into: &outputs)
     }
 
     /// Sends messages until the peer's window is full or there is nothing left. Returns how many.
     @discardableResult
-    private mutating func fill(_ slot: Int, sharing shared: inout SharedBatch, into outputs: inout Outputs) -> Int {
+    private mutating func sendEntries(_ slot: Int, sharing shared: inout SharedBatch, into outputs: inout Outputs)
+        -> Int
+    {
         var count = 0
         while peers[slot].next <= log.last.index, !peers[slot].isLost, peers[slot].admits(settings) {
             let previous = peers[slot].next.previous
@@ -105,7 +107,7 @@ extension RaftGroup {
         guard role == .leader, let first = entries.first, let last = entries.last else { return }
         // The peer's position may have changed while the journal was read.
         guard first.index == peers[slot].next, last.index <= log.last.index, peers[slot].admits(settings) else {
-            fill(slot, into: &outputs)
+            sendEntries(slot, into: &outputs)
             return
         }
         let isBulk = peers[slot].flow == .replicate
@@ -120,17 +122,16 @@ extension RaftGroup {
         var bytes = 0
         for entry in entries { bytes += Log.cost(entry) }
         peers[slot].sent(through: last.index, bytes: bytes, isBulk: isBulk)
-        fill(slot, into: &outputs)
+        sendEntries(slot, into: &outputs)
     }
 
     /// An empty append after everything that was sent: the answer reveals a gap, or repeats a lost acknowledgement.
-    func sendProbe(_ slot: Int, into outputs: inout Outputs) {
+    private func sendProbe(_ slot: Int, into outputs: inout Outputs) {
         sendAppend(slot, after: peers[slot].next.previous, entries: [], into: &outputs)
     }
-}
 
-/// The leader's handling of its followers' answers.
-extension RaftGroup {
+    // MARK: Followers' answers
+
     mutating func receive(
         _ response: AppendResponse, slot: Int, now: Instant, into outputs: inout Outputs
     ) {
@@ -152,7 +153,7 @@ extension RaftGroup {
     private mutating func receiveMatching(
         _ index: LogIndex, slot: Int, now: Instant, into outputs: inout Outputs
     ) {
-        let isNews = index > peers[slot].match
+        let hasAdvanced = index > peers[slot].match
         let wasBlocked = !peers[slot].admits(settings) || peers[slot].bulkThrough != .zero
         peers[slot].acknowledge(index)
         switch peers[slot].flow {
@@ -160,14 +161,14 @@ extension RaftGroup {
         case .snapshot: leaveSnapshot(slot)
         case .replicate: break
         }
-        if isNews {
+        if hasAdvanced {
             advanceCommit(now: now, into: &outputs)
             // This may have committed the leader's own removal.
             guard role == .leader, slot < peers.count else { return }
             finishTransfer(slot, into: &outputs)
         }
         // Otherwise `replicate` sends, once for everything that arrived in a turn.
-        if wasBlocked { fill(slot, into: &outputs) }
+        if wasBlocked { sendEntries(slot, into: &outputs) }
     }
 
     private mutating func receiveDiverging(
@@ -181,7 +182,7 @@ extension RaftGroup {
             wake(now)
             peers[slot].match = .zero
             peers[slot].becomeProbe(next: probe.next)
-            fill(slot, into: &outputs)
+            sendEntries(slot, into: &outputs)
             return
         }
         let peer = peers[slot]
@@ -195,7 +196,7 @@ extension RaftGroup {
         wake(now)
         let previous = agreement(probe: probe, probeTerm: probeTerm, rejected: previousIndex, match: peer.match)
         peers[slot].becomeProbe(next: previous.next)
-        fill(slot, into: &outputs)
+        sendEntries(slot, into: &outputs)
     }
 
     /// Where the peer's log may agree: before `rejected`, at or after `match`. Skips one divergent term at a time (Raft
@@ -218,14 +219,14 @@ extension RaftGroup {
         case .probe where peers[slot].next.previous < log.base.index:
             // Its probe needs the journal, and the last load may have failed.
             peers[slot].isPaused = false
-            fill(slot, into: &outputs)
+            sendEntries(slot, into: &outputs)
         case .replicate where peers[slot].next.previous < log.base.index || peers[slot].bulkThrough != .zero:
             // The bulk stream may be slow, so only a long silence means a loss. Without this, a window full of lost
             // messages would never empty.
-            if peers[slot].stalledHeartbeats >= Self.bulkPatience {
+            if peers[slot].stalledHeartbeats >= Self.stalledHeartbeatsMax {
                 peers[slot].becomeProbe(next: peers[slot].match.next)
             }
-            fill(slot, into: &outputs)
+            sendEntries(slot, into: &outputs)
         case .probe, .replicate:
             sendProbe(slot, into: &outputs)
             if peers[slot].flow == .probe { peers[slot].isPaused = true }
@@ -233,7 +234,7 @@ extension RaftGroup {
     }
 
     /// Answered heartbeats without progress after which bulk messages are considered lost.
-    private static var bulkPatience: Int { 50 }
+    private static var stalledHeartbeatsMax: Int { 50 }
 }
 
 /// What this node knows about another member: as a leader, its progress and what is on its way; as a candidate, its

@@ -38,12 +38,12 @@ extension RaftGroup {
     mutating func recheckSnapshot(_ slot: Int) {
         guard let sent = peers[slot].sentSnapshot else { return }
         peers[slot].snapshotPeriods += 1
-        guard peers[slot].snapshotPeriods >= Self.snapshotPatience else { return }
+        guard peers[slot].snapshotPeriods >= Self.snapshotPeriodsMax else { return }
         peers[slot].becomeProbe(next: sent.next)
     }
 
     /// CheckQuorum periods.
-    private static var snapshotPatience: Int { 20 }
+    private static var snapshotPeriodsMax: Int { 20 }
 
     /// Replaces log and state by the staged checkpoint, unless the log already includes it.
     mutating func receive(_ offer: SnapshotOffer, from: NodeID, now: Instant, into outputs: inout Outputs) {
@@ -70,7 +70,7 @@ extension RaftGroup {
 
     private mutating func install(_ point: SnapshotPoint, into outputs: inout Outputs) {
         // Only entries that were committed here are certain to be in the checkpoint.
-        durability.handOutTruncation(from: commit.next)
+        durability.countTruncation(from: commit.next)
         log.reset(to: Log.Position(index: point.index, term: point.term, checksum: point.checksum))
         configurations = ConfigurationHistory(point.configuration, at: point.index)
         adoptConfiguration()

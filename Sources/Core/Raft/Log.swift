@@ -152,7 +152,7 @@ struct Durability: Sendable {
     /// The number of the last output.
     private(set) var sequence: UInt64 = 0
     /// All outputs up to here are durable.
-    private(set) var settled: UInt64 = 0
+    private(set) var durableSequence: UInt64 = 0
     /// The end of the durable prefix of the log as it is now.
     private(set) var index: LogIndex
     private var truncations: [Truncation] = []
@@ -166,22 +166,22 @@ struct Durability: Sendable {
         PersistenceMark(sequence: sequence, lastIndex: lastIndex, incarnation: incarnation)
     }
 
-    mutating func handOut() { sequence += 1 }
+    mutating func countOutput() { sequence += 1 }
 
     /// The log was truncated: from `from` on, earlier outputs no longer count.
-    mutating func handOutTruncation(from: LogIndex) {
+    mutating func countTruncation(from: LogIndex) {
         sequence += 1
         truncations.append(Truncation(sequence: sequence, from: from))
         index = min(index, from.previous)
     }
 
     /// A batch is durable. False if that was known before, or does not concern this replica.
-    mutating func settle(_ mark: PersistenceMark) -> Bool {
+    mutating func confirm(_ mark: PersistenceMark) -> Bool {
         guard mark.incarnation == incarnation else { return false }
         precondition(mark.sequence <= sequence, "mark \(mark.sequence) is after \(sequence), the last handed out")
-        guard mark.sequence > settled else { return false }
-        settled = mark.sequence
-        truncations.removeAll { $0.sequence <= settled }
+        guard mark.sequence > durableSequence else { return false }
+        durableSequence = mark.sequence
+        truncations.removeAll { $0.sequence <= durableSequence }
         var durable = mark.lastIndex
         for truncation in truncations { durable = min(durable, truncation.from.previous) }
         index = max(index, durable)
