@@ -2,6 +2,7 @@ import HoldfastPrimitives
 import Logging
 import NIOCore
 
+/// The connections that clients and other nodes dial.
 extension Transport: ConnectionOwner {
     /// Connections beyond `TransportSettings.connectionsMax` that may still do the handshake: clients are told that
     /// there are too many, and nodes are always accepted.
@@ -17,7 +18,7 @@ extension Transport: ConnectionOwner {
             handshakeTimeout: settings.handshakeTimeout, counters: counters)
         connections[connection.id] = connection
         counters.values.connectionsAccepted += 1
-        try Sockets.enter(channel, connection, settings.security?.accepting())
+        try Sockets.install(channel, connection, settings.security?.accepting())
     }
 
     func admit(_ hello: Hello, on connection: Connection) -> Admission {
@@ -25,19 +26,20 @@ extension Transport: ConnectionOwner {
         if let refusal = identity.refusal(of: hello) { return .reject(refusal) }
         switch hello.role {
         case .client, .joiner:
-            if clientCount >= settings.connectionsMax {
-                return .reject(Rejection(.overloaded, "this node has \(clientCount) connections; try another node"))
+            if clientsConnected >= settings.connectionsMax {
+                return .reject(
+                    Rejection(.overloaded, "this node has \(clientsConnected) connections; try another node"))
             }
         case .peerMain, .peerBulk:
-            if let refusal = impostor(hello, on: connection) { return .reject(refusal) }
-            if let node = hello.identity.node, let link = links[node],
-                link.liveness.isStale(hello.identity.starts)
+            if let refusal = certificateRejection(of: hello, on: connection) { return .reject(refusal) }
+            if let node = hello.identity.node, let streams = peers[node],
+                streams.liveness.isStale(hello.identity.starts)
             {
                 return .reject(
                     Rejection(
                         .staleStart,
                         "start \(hello.identity.starts.count) of node \(node) is over: start "
-                            + "\(link.liveness.starts.count) has been seen; is an old copy of its folder running? Start the newest one; if it is lost, `holdfast node repair` "
+                            + "\(streams.liveness.starts.count) has been seen; is an old copy of its folder running? Start the newest one; if it is lost, `holdfast node repair` "
                             + "sets this one aside and joins again"))
             }
         }
@@ -47,7 +49,7 @@ extension Transport: ConnectionOwner {
 
     /// Why a node's hello is rejected: its certificate does not name the host of its address. Clients' certificates
     /// name none.
-    private func impostor(_ hello: Hello, on connection: Connection) -> Rejection? {
+    private func certificateRejection(of hello: Hello, on connection: Connection) -> Rejection? {
         guard let peer = connection.tls?.peer else { return nil }
         let host = (try? NetworkAddress(parsing: hello.identity.address))?.host ?? hello.identity.address
         guard !peer.names(host: host) else { return nil }
@@ -59,18 +61,18 @@ extension Transport: ConnectionOwner {
 
     func accepted(_ hello: Hello, on connection: Connection) {
         switch (hello.role, hello.identity.node) {
-        case (.peerMain, let node?): peerArrived(node, hello, connection)
-        case (.peerBulk, let node?): bulkArrived(node, hello, connection)
+        case (.peerMain, let node?): peerArrived(node, isBulk: false, hello, connection)
+        case (.peerBulk, let node?): peerArrived(node, isBulk: true, hello, connection)
         default: clientArrived(hello, connection)
         }
         scheduleTurn()
     }
 
     private func clientArrived(_ hello: Hello, _ connection: Connection) {
-        connection.standing = .client
+        connection.role = .client
         connection.acceptFrames(upTo: settings.clientFrameBytesMax)
         connection.readPauseBytes = settings.clientQueueBytesHigh
-        clientCount += 1
+        clientsConnected += 1
         if areClientsPaused { connection.pauseReading(for: .owner) }
         deliverNotices()
         delegate?.clientConnected(connection.id, hello: hello)
@@ -78,7 +80,7 @@ extension Transport: ConnectionOwner {
 
     func received(_ frame: [UInt8], on connection: Connection) {
         if !notices.isEmpty { deliverNotices() }
-        switch connection.standing {
+        switch connection.role {
         case .client: delegate?.received(frame, from: connection.id)
         case .peer(let node, let isBulk): delegate?.received(frame, from: node, isBulk: isBulk)
         case .handshaking: preconditionFailure("a frame was delivered before the end of the handshake")
@@ -99,10 +101,10 @@ extension Transport: ConnectionOwner {
         connections[connection.id] = nil
         count(error)
         logEnd(of: connection, error)
-        switch connection.standing {
+        switch connection.role {
         case .handshaking: break
         case .client:
-            clientCount -= 1
+            clientsConnected -= 1
             notify(.clientGone(connection.id))
         case .peer(let node, let isBulk): inboundLost(node, isBulk: isBulk, connection)
         }
@@ -126,7 +128,7 @@ extension Transport: ConnectionOwner {
             case .protocolViolation, .rejected, .timedOut, .tooSlow, .untrusted: .warning
             default: .debug
             }
-        guard level == .debug || mayLog(of: "\(connection.remoteAddress)") else { return }
+        guard level == .debug || mayLog(of: connection.remoteAddress) else { return }
         logger.log(
             level: level, "closed an accepted connection",
             metadata: ["remote.address": "\(connection.remoteAddress)", "error": "\(error)"])
@@ -135,34 +137,32 @@ extension Transport: ConnectionOwner {
     /// Whether another line about this address may be logged, whatever the port.
     private func mayLog(of address: String) -> Bool {
         let now = Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds))
-        tellOmitted(at: now)
+        logOmitted(at: now)
         let host = address.lastIndex(of: ":").map { String(address[..<$0]) } ?? address
-        return strangers.admits(host, at: now)
+        return logLimiter.admits(host, at: now)
     }
 
-    func tellOmitted(at now: Instant) {
-        let count = strangers.takeOmitted(at: now)
+    func logOmitted(at now: Instant) {
+        let count = logLimiter.takeOmitted(at: now)
         guard count > 0 else { return }
-        logger.warning("closed more accepted connections than are listed", metadata: ["connections": "\(count)"])
+        logger.warning("closed more accepted connections than were logged", metadata: ["connections": "\(count)"])
     }
 
     /// A client sent a malformed frame: logs it, within the limits for unknown connections, and disconnects.
     public func disconnect(_ client: ConnectionID, sent error: String) {
         guard let connection = self.client(client) else { return }
-        if mayLog(of: "\(connection.remoteAddress)") {
+        if mayLog(of: connection.remoteAddress) {
             logger.warning(
-                "a client sent what cannot be read",
+                "a client sent a malformed frame",
                 metadata: ["remote.address": "\(connection.remoteAddress)", "error": "\(error)"])
         }
         disconnect(client)
     }
-}
 
-// MARK: - Clients
+    // MARK: Clients
 
-extension Transport {
     func client(_ id: ConnectionID) -> Connection? {
-        guard let connection = connections[id], connection.standing == .client else { return nil }
+        guard let connection = connections[id], connection.role == .client else { return nil }
         return connection
     }
 
@@ -174,7 +174,7 @@ extension Transport {
         loop.preconditionInEventLoop()
         guard !areClientsPaused else { return }
         areClientsPaused = true
-        for connection in connections.values where connection.standing == .client {
+        for connection in connections.values where connection.role == .client {
             connection.pauseReading(for: .owner)
         }
     }
@@ -183,8 +183,41 @@ extension Transport {
         loop.preconditionInEventLoop()
         guard areClientsPaused else { return }
         areClientsPaused = false
-        for connection in connections.values where connection.standing == .client {
+        for connection in connections.values where connection.role == .client {
             connection.resumeReading(for: .owner)
         }
+    }
+}
+
+/// Limits log lines about unknown connections, so that these cannot fill a disk or hide other lines.
+struct LogLimiter {
+    /// Lines for each source, and for all, in one second.
+    static let linesOfSourceMax = 5
+    static let linesMax = 20
+    private static let window = Span.seconds(1)
+
+    private var begun = Instant(nanoseconds: .min)
+    private var lines: [String: Int] = [:]
+    private var total = 0
+    private var omitted = 0
+
+    /// Whether a line about this source may be written now.
+    mutating func admits(_ source: String, at now: Instant) -> Bool {
+        if now - begun >= Self.window { (begun, lines, total) = (now, [:], 0) }
+        let count = lines[source] ?? 0
+        guard count < Self.linesOfSourceMax, total < Self.linesMax else {
+            omitted += 1
+            return false
+        }
+        lines[source] = count + 1
+        total += 1
+        return true
+    }
+
+    /// How many lines were omitted in the last second, once it is over; 0 if none. Reported once.
+    mutating func takeOmitted(at now: Instant) -> Int {
+        guard omitted > 0, now - begun >= Self.window else { return 0 }
+        defer { omitted = 0 }
+        return omitted
     }
 }

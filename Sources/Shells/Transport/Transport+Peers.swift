@@ -2,128 +2,116 @@ import HoldfastPrimitives
 import Logging
 import NIOCore
 
+/// The streams between this node and the others.
 extension Transport {
     /// Sets the nodes to keep streams to; this one is ignored. Dials new ones, drops removed ones, and uses changed
     /// addresses.
-    public func setPeers(_ peers: [Peer]) {
+    public func setPeers(_ nodes: [Peer]) {
         loop.preconditionInEventLoop()
         precondition(!isClosed, "the transport is closed")
-        let others = peers.filter { $0.node != identity.node }
+        let others = nodes.filter { $0.node != identity.node }
         precondition(
             others.isEmpty || (identity.node != nil && identity.cluster != nil),
             "peers are dialed before this node has a number and a cluster")
-        let named = Set(others.map(\.node))
-        for node in links.keys.sorted() where !named.contains(node) {
-            guard let link = links[node], link.isNamed else { continue }
-            links[node] = nil
-            link.stop()
+        let wanted = Set(others.map(\.node))
+        for node in peers.keys.sorted() where !wanted.contains(node) {
+            guard let streams = peers[node], streams.isDialed else { continue }
+            peers[node] = nil
+            streams.stop()
         }
-        for peer in others { name(peer) }
+        for peer in others { dial(peer) }
     }
 
-    private func name(_ peer: Peer) {
-        let link = link(peer.node)
-        guard let main = link.main, let bulk = link.bulk else {
+    private func dial(_ peer: Peer) {
+        let streams = streams(of: peer.node)
+        guard let main = streams.main, let bulk = streams.bulk else {
             let main = Dialer(to: peer, isBulk: false, transport: self)
-            link.main = main
-            link.bulk = Dialer(to: peer, isBulk: true, transport: self)
-            main.want()
+            streams.main = main
+            streams.bulk = Dialer(to: peer, isBulk: true, transport: self)
+            main.connect()
             return
         }
-        main.follow(peer.address)
-        bulk.follow(peer.address)
+        main.setAddress(peer.address)
+        bulk.setAddress(peer.address)
     }
 
-    private func link(_ node: NodeID) -> PeerLink {
-        if let link = links[node] { return link }
-        let link = PeerLink(node: node)
-        links[node] = link
-        return link
+    private func streams(of node: NodeID) -> PeerStreams {
+        if let streams = peers[node] { return streams }
+        let streams = PeerStreams(node: node)
+        peers[node] = streams
+        return streams
     }
-}
 
-// MARK: - Streams that the peer dialed
+    // MARK: Streams that the peer dialed
 
-extension Transport {
-    func peerArrived(_ node: NodeID, _ hello: Hello, _ connection: Connection) {
-        let link = link(node)
-        connection.standing = .peer(node, isBulk: false)
+    func peerArrived(_ node: NodeID, isBulk: Bool, _ hello: Hello, _ connection: Connection) {
+        let streams = streams(of: node)
+        connection.role = .peer(node, isBulk: isBulk)
         connection.starts = hello.identity.starts
         connection.acceptFrames(upTo: settings.frameBytesMax)
-        let former = link.inboundMain
-        link.inboundMain = connection
+        let former = isBulk ? streams.inboundBulk : streams.inboundMain
+        if isBulk { streams.inboundBulk = connection } else { streams.inboundMain = connection }
         former?.close()
-        met(link, hello.identity.starts)
-        link.main?.nudge()
+        guard !isBulk else { return }
+        noteProcess(streams, hello.identity.starts)
+        streams.main?.retryNow()
         logger.info("a node has connected", metadata: ["peer.id": "\(node)"])
         deliverNotices()
         delegate?.peerConnected(
             node, startCounter: hello.identity.starts.count, version: connection.version, direction: .inbound)
     }
 
-    func bulkArrived(_ node: NodeID, _ hello: Hello, _ connection: Connection) {
-        let link = link(node)
-        connection.standing = .peer(node, isBulk: true)
-        connection.starts = hello.identity.starts
-        connection.acceptFrames(upTo: settings.frameBytesMax)
-        let former = link.inboundBulk
-        link.inboundBulk = connection
-        former?.close()
-    }
-
     func inboundLost(_ node: NodeID, isBulk: Bool, _ connection: Connection) {
-        guard let link = links[node] else { return }
+        guard let streams = peers[node] else { return }
         if isBulk {
-            if link.inboundBulk === connection { link.inboundBulk = nil }
-        } else if link.inboundMain === connection {
-            link.inboundMain = nil
-            if link.liveness.lost() { notify(.lost(node)) }
+            if streams.inboundBulk === connection { streams.inboundBulk = nil }
+        } else if streams.inboundMain === connection {
+            streams.inboundMain = nil
+            if streams.liveness.lost() { notify(.lost(node)) }
         }
-        if link.isEmpty { links[node] = nil }
+        if streams.isEmpty { peers[node] = nil }
     }
 
     /// A main stream with the newest process of `starts` is up: closes streams of an earlier one, and reports its loss.
-    private func met(_ link: PeerLink, _ starts: StartHistory) {
-        let (isAnotherProcess, wasUp) = link.liveness.connected(starts)
-        if wasUp { notify(.lost(link.node)) }
+    private func noteProcess(_ streams: PeerStreams, _ starts: StartHistory) {
+        let (isAnotherProcess, wasUp) = streams.liveness.connected(starts)
+        if wasUp { notify(.lost(streams.node)) }
         guard isAnotherProcess else { return }
-        for dialer in [link.main, link.bulk] {
+        for dialer in [streams.main, streams.bulk] {
             if let dialer, let connection = dialer.connection, connection.starts.count < starts.count {
                 dialer.redial()
             }
         }
-        if let main = link.inboundMain, main.starts.count < starts.count {
-            link.inboundMain = nil
+        if let main = streams.inboundMain, main.starts.count < starts.count {
+            streams.inboundMain = nil
             main.close()
         }
-        if let bulk = link.inboundBulk, bulk.starts.count < starts.count {
-            link.inboundBulk = nil
+        if let bulk = streams.inboundBulk, bulk.starts.count < starts.count {
+            streams.inboundBulk = nil
             bulk.close()
         }
     }
-}
 
-// MARK: - Streams that this node dials
+    // MARK: Streams that this node dials
 
-extension Transport {
     /// Why the process that answered `dialer` is not the expected one.
-    func doubts(_ welcome: Welcome, from dialer: Dialer) -> Rejection? {
-        if links[dialer.node]?.liveness.isStale(welcome.identity.starts) == true {
+    func rejection(of welcome: Welcome, from dialer: Dialer) -> Rejection? {
+        if peers[dialer.node]?.liveness.isStale(welcome.identity.starts) == true {
             return Rejection(
                 .staleStart,
-                "an older start of node \(dialer.node) answers at \(dialer.address) than was seen before, or one on a copy of its folder"
+                "node \(dialer.node) at \(dialer.address) is an older process than was seen before, or runs on a copy of its folder"
             )
         }
         return delegate?.meet(welcome.identity)
     }
 
     func opened(_ dialer: Dialer) {
-        guard let link = links[dialer.node], let connection = dialer.connection else { return }
+        guard let streams = peers[dialer.node], let connection = dialer.connection else { return }
         if dialer.isBulk {
             notify(.writable(dialer.node, isBulk: true))
             return
         }
-        met(link, connection.starts)
+        noteProcess(streams, connection.starts)
         logger.info("connected to a node", metadata: ["peer.id": "\(dialer.node)"])
         deliverNotices()
         delegate?.peerConnected(
@@ -132,11 +120,11 @@ extension Transport {
 
     func lost(_ dialer: Dialer, _ error: TransportError) {
         count(error)
-        guard let link = links[dialer.node], !isClosed else { return }
+        guard let streams = peers[dialer.node], !isClosed else { return }
         logger.log(
             level: error.code == .protocolViolation ? .warning : .info, "lost a stream to a node",
             metadata: ["peer.id": "\(dialer.node)", "bulk": "\(dialer.isBulk)", "error": "\(error)"])
-        if !dialer.isBulk && link.liveness.lost() { notify(.lost(dialer.node)) }
+        if !dialer.isBulk && streams.liveness.lost() { notify(.lost(dialer.node)) }
     }
 
     /// - Parameter isNew: whether the previous attempt did not fail in the same way, so that a missing peer is logged
@@ -156,5 +144,62 @@ extension Transport {
         if let rejection = error.rejection {
             notify(.rejected(Peer(node: dialer.node, address: dialer.address), rejection))
         }
+    }
+}
+
+/// All streams between this node and another, in both directions.
+final class PeerStreams {
+    let node: NodeID
+    /// Nil while the node is known only because it dialed.
+    var main: Dialer?
+    var bulk: Dialer?
+    var inboundMain: Connection?
+    var inboundBulk: Connection?
+    var liveness = PeerLiveness()
+
+    init(node: NodeID) { self.node = node }
+
+    var isDialed: Bool { main != nil }
+    var isEmpty: Bool { main == nil && inboundMain == nil && inboundBulk == nil }
+
+    /// Closes everything; later events of these connections are ignored.
+    func stop() {
+        main?.stop()
+        bulk?.stop()
+        let inbound = [inboundMain, inboundBulk]
+        inboundMain = nil
+        inboundBulk = nil
+        for connection in inbound { connection?.close() }
+    }
+}
+
+/// What is known about a node's process: its newest start, and whether its loss has been reported.
+struct PeerLiveness: Hashable, Sendable {
+    /// The starts of the process that was accepted last.
+    private(set) var starts = StartHistory()
+    /// A main stream has come up since the last loss.
+    private(set) var isUp = false
+
+    /// Whether `starts` lacks a known start: then it is an old process, or one on an old or copied folder.
+    func isStale(_ starts: StartHistory) -> Bool { starts.lacks(start: self.starts.count, of: self.starts.process) }
+
+    /// A main stream with the newest process of `starts` is up.
+    ///
+    /// - Returns: whether the process is a new one, and whether the loss of the previous one must still be reported.
+    mutating func connected(_ starts: StartHistory) -> (isAnotherProcess: Bool, wasUp: Bool) {
+        precondition(!isStale(starts), "start \(starts.count) was accepted after start \(self.starts.count)")
+        let isAnother = self.starts.count != 0 && starts.count > self.starts.count
+        let wasUp = isAnother && isUp
+        self.starts = starts
+        isUp = true
+        return (isAnother, wasUp)
+    }
+
+    /// A main stream broke.
+    ///
+    /// - Returns: whether that is news.
+    mutating func lost() -> Bool {
+        defer { isUp = false }
+        return isUp
     }
 }

@@ -20,12 +20,11 @@ public final class Transport {
     var delegate: (any TransportDelegate)?
     let logger: Logger
     let counters = Counters()
-    var links: [NodeID: PeerLink] = [:]
+    var peers: [NodeID: PeerStreams] = [:]
     /// Every accepted connection.
     var connections: [ConnectionID: Connection] = [:]
-    var clientCount = 0
     var areClientsPaused = false
-    var strangers = StrangerLog()
+    var logLimiter = LogLimiter()
     var notices: [Notice] = []
     private(set) var isClosed = false
     private var dirty: [Connection] = []
@@ -50,7 +49,7 @@ public final class Transport {
     }
 
     /// Clients with an open connection.
-    public var clientsConnected: Int { clientCount }
+    public internal(set) var clientsConnected = 0
 
     /// What has passed and what has been refused since the start.
     public var statistics: TransportStatistics {
@@ -105,25 +104,21 @@ public final class Transport {
         sweeper?.cancel()
         var channels = listeners
         channels += connections.values.compactMap(\.channel)
-        for link in links.values {
-            channels += [link.main, link.bulk].compactMap { $0?.connection?.channel }
-            link.stop()
+        for streams in peers.values {
+            channels += [streams.main, streams.bulk].compactMap { $0?.connection?.channel }
+            streams.stop()
         }
         for listener in listeners { listener.close(promise: nil) }
         for connection in connections.values { connection.close() }
-        links = [:]
+        peers = [:]
         listeners = []
         dirty = []
         notices = []
         return .andAllComplete(channels.map(\.closeFuture), on: loop)
     }
-}
 
-@available(*, unavailable) extension Transport: Sendable {}
+    // MARK: Sending
 
-// MARK: - Sending
-
-extension Transport {
     /// Queues one frame for `node`; it leaves with the next `flush()`.
     ///
     /// - Parameter bytes: 1 byte to `TransportSettings.frameBytesMax`.
@@ -134,17 +129,17 @@ extension Transport {
     public func send(_ bytes: [UInt8], to node: NodeID, bulk: Bool = false) -> Bool {
         loop.assertInEventLoop()
         guard isSendable(bytes) else { return false }
-        guard let link = links[node], let dialer = bulk ? link.bulk : link.main else { return false }
+        guard let streams = peers[node], let dialer = bulk ? streams.bulk : streams.main else { return false }
         guard let connection = dialer.connection else {
             // The main stream comes first, so that the receiver knows the process.
-            if bulk, link.main?.connection != nil { dialer.want() }
+            if bulk, streams.main?.connection != nil { dialer.connect() }
             return false
         }
         return queue(bytes, on: connection)
     }
 
     /// Whether the bulk stream to `node` is up. It is dialed by the first bulk frame.
-    public func hasBulkStream(to node: NodeID) -> Bool { links[node]?.bulk?.connection != nil }
+    public func hasBulkStream(to node: NodeID) -> Bool { peers[node]?.bulk?.connection != nil }
 
     /// Queues one frame for a client; it leaves with the next `flush()`.
     ///
@@ -188,11 +183,9 @@ extension Transport {
         }
         return true
     }
-}
 
-// MARK: - Turns of the loop
+    // MARK: Turns of the loop
 
-extension Transport {
     /// An event that did not come from reading a frame; delivered at the end of the turn, or before the next frame.
     enum Notice {
         case lost(NodeID)
@@ -221,9 +214,9 @@ extension Transport {
     /// Keeps events in order: runs before every direct call of the delegate.
     func deliverNotices() {
         while !notices.isEmpty {
-            let told = notices
+            let due = notices
             notices = []
-            for notice in told { deliver(notice) }
+            for notice in due { deliver(notice) }
         }
     }
 
@@ -248,7 +241,7 @@ extension Transport {
     /// - Parameter now: seconds since 1970.
     func sweep(at now: Int64) {
         for connection in connections.values { connection.sweep(settings.frameTimeout) }
-        let dialed = links.values.flatMap { [$0.main?.connection, $0.bulk?.connection] }.compactMap(\.self)
+        let dialed = peers.values.flatMap { [$0.main?.connection, $0.bulk?.connection] }.compactMap(\.self)
         for connection in Array(connections.values) + dialed { connection.checkCertificate(at: now) }
     }
 
@@ -256,8 +249,36 @@ extension Transport {
         sweeper = loop.assumeIsolated().scheduleTask(in: .nanoseconds(settings.frameTimeout.nanoseconds)) { [self] in
             guard !isClosed else { return }
             sweep(at: TLSSession.now)
-            tellOmitted(at: Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)))
+            logOmitted(at: Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)))
             sweepLater()
         }
     }
+}
+
+@available(*, unavailable) extension Transport: Sendable {}
+
+/// Traffic since the transport's start.
+public struct TransportStatistics: Hashable, Sendable {
+    public var framesReceived = 0
+    public var framesSent = 0
+    /// Bytes of frames, headers included.
+    public var bytesReceived = 0
+    public var bytesSent = 0
+    public var connectionsAccepted = 0
+    /// How often accepting was paused for lack of descriptors.
+    public var acceptsPaused = 0
+    /// Attempts to reach a node that did not lead to an open stream.
+    public var dialsFailed = 0
+    /// Connections closed because the other side broke the protocol.
+    public var violations = 0
+    /// Handshakes refused, by either side, those of TLS included.
+    public var rejections = 0
+    /// Connections that did not finish their handshake, or a frame, in time.
+    public var timeouts = 0
+    /// Frames refused because a queue was full.
+    public var refusedFull = 0
+    /// Clients disconnected because they did not read their answers.
+    public var slowClients = 0
+
+    public init() {}
 }

@@ -2,55 +2,36 @@ import HoldfastPrimitives
 
 /// A network error with a message for operators.
 public struct TransportError: Error, Hashable, Sendable, CustomStringConvertible {
-    public struct Code: Hashable, Sendable, CustomStringConvertible {
-        private enum Name: String {
-            case portInUse = "port-in-use"
-            case portForbidden = "port-forbidden"
-            case addressUnavailable = "address-unavailable"
-            case unknownHost = "unknown-host"
-            case cannotListen = "cannot-listen"
-            case invalidAddress = "invalid-address"
-            case cannotConnect = "cannot-connect"
-            case timedOut = "timed-out"
-            case rejected
-            case protocolViolation = "protocol-violation"
-            case lost
-            case tooSlow = "too-slow"
-            case closed
-            case certificates
-            case untrusted
-        }
-        private let name: Name
-        private init(_ name: Name) { self.name = name }
-        public var description: String { name.rawValue }
-
+    public enum Code: String, Sendable, CustomStringConvertible {
         /// Another process listens on the port.
-        public static let portInUse = Code(.portInUse)
+        case portInUse = "port-in-use"
         /// The system does not let this user listen on the port.
-        public static let portForbidden = Code(.portForbidden)
+        case portForbidden = "port-forbidden"
         /// The address to listen on is not one of this machine's.
-        public static let addressUnavailable = Code(.addressUnavailable)
-        public static let unknownHost = Code(.unknownHost)
-        public static let cannotListen = Code(.cannotListen)
-        public static let invalidAddress = Code(.invalidAddress)
+        case addressUnavailable = "address-unavailable"
+        case unknownHost = "unknown-host"
+        case cannotListen = "cannot-listen"
+        case invalidAddress = "invalid-address"
         /// Nothing answers at the address, or it is unreachable.
-        public static let cannotConnect = Code(.cannotConnect)
+        case cannotConnect = "cannot-connect"
         /// The connection or its handshake took longer than it may.
-        public static let timedOut = Code(.timedOut)
+        case timedOut = "timed-out"
         /// The other side refused the handshake; see `TransportError.rejection`.
-        public static let rejected = Code(.rejected)
+        case rejected
         /// The other side broke the protocol: malformed, damaged or oversized frames.
-        public static let protocolViolation = Code(.protocolViolation)
+        case protocolViolation = "protocol-violation"
         /// An established connection broke or was closed by the other side.
-        public static let lost = Code(.lost)
+        case lost
         /// The other side did not read for so long that its queue was full.
-        public static let tooSlow = Code(.tooSlow)
+        case tooSlow = "too-slow"
         /// A file with a certificate or a key cannot be used.
-        public static let certificates = Code(.certificates)
+        case certificates
         /// One side does not accept the other's certificate, or only one of them speaks TLS.
-        public static let untrusted = Code(.untrusted)
+        case untrusted
         /// This side closed the connection.
-        public static let closed = Code(.closed)
+        case closed
+
+        public var description: String { rawValue }
     }
 
     public var code: Code
@@ -65,9 +46,9 @@ public struct TransportError: Error, Hashable, Sendable, CustomStringConvertible
     }
 
     public var description: String { message }
-}
 
-extension TransportError {
+    // MARK: Messages
+
     public static func portInUse(_ address: NetworkAddress) -> TransportError {
         TransportError(
             .portInUse,
@@ -111,9 +92,7 @@ extension TransportError {
     static func untrusted(_ reason: String) -> TransportError { TransportError(.untrusted, reason) }
     static func protocolViolation(_ reason: String) -> TransportError { TransportError(.protocolViolation, reason) }
     static let closedHere = TransportError(.closed, "the connection was closed on this side")
-}
 
-extension TransportError {
     /// This side rejected the other's handshake.
     static func rejectedHere(_ rejection: Rejection) -> TransportError {
         TransportError(.rejected, "the handshake was refused: \(rejection.message)")

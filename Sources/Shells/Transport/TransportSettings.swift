@@ -29,9 +29,7 @@ public struct TransportSettings: Sendable {
     public var seed: UInt64
 
     public init(seed: UInt64 = UInt64.random(in: .min ... .max)) { self.seed = seed }
-}
 
-extension TransportSettings {
     /// Traps for sizes that cannot work together.
     func check() {
         precondition(frameBytesMax > 0 && clientFrameBytesMax > 0, "frames of no bytes")
@@ -46,111 +44,36 @@ extension TransportSettings {
     }
 }
 
-/// Gets the transport's events, always on the transport's event loop.
-///
-/// Every method may send, flush, or close connections of the same transport.
-public protocol TransportDelegate: AnyObject {
-    /// Decides on a handshake. The transport has already checked its version, cluster, expected node and start counter;
-    /// membership and the node's file are for the delegate to check.
-    func admit(_ hello: Hello) -> Admission
+/// The pause before the next attempt: doubling, with jitter, so that many clients that lost a peer do not return at
+/// once.
+public struct Backoff: Sendable, Hashable {
+    public struct Limits: Sendable, Hashable {
+        public var first: Span
+        public var longest: Span
 
-    /// A dialed node has identified itself. Returns why it is not accepted, or nil. `admit` is for nodes that dial.
-    func meet(_ identity: Identity) -> Rejection?
-
-    /// A main stream to or from `node` is established. Messages on an earlier one in that direction may be lost.
-    ///
-    /// A higher `startCounter` than before means a new process. `version` is the protocol version of this stream.
-    func peerConnected(_ node: NodeID, startCounter: UInt64, version: UInt16, direction: PeerDirection)
-
-    /// A main stream broke, so `node`'s process is probably gone.
-    ///
-    /// Called once for each loss: not again when the other direction breaks, and not for failed dials.
-    func peerDisconnected(_ node: NodeID)
-
-    /// A frame's payload from another node.
-    func received(_ frame: [UInt8], from node: NodeID, isBulk: Bool)
-
-    /// After `send` returned false: the stream's queue is half empty again, or the bulk stream is up.
-    func peerWritable(_ node: NodeID, isBulk: Bool)
-
-    /// A client or a joining node has been admitted; `hello.role` says which.
-    func clientConnected(_ client: ConnectionID, hello: Hello)
-
-    /// A frame's payload from a client or a joining node.
-    func received(_ frame: [UInt8], from client: ConnectionID)
-
-    /// The connection of an admitted client is closed, by either side. Its id is never used again.
-    func clientDisconnected(_ client: ConnectionID)
-
-    /// `peer` rejected our handshake, or another node answers at its address. Called after every attempt; the transport
-    /// tries again after growing pauses. Not called when this side rejects the other.
-    func rejected(by peer: Peer, _ rejection: Rejection)
-
-    /// Everything readable in this turn has been delivered: step the engine and flush.
-    func readCycleEnded()
-}
-
-extension TransportDelegate {
-    public func peerWritable(_ node: NodeID, isBulk: Bool) {}
-}
-
-/// Which side dialed a stream between two nodes. A node sends only on the streams it dialed.
-public enum PeerDirection: Hashable, Sendable {
-    /// Dialed by this node: `send` works.
-    case outbound
-    /// Dialed by the peer: its frames arrive.
-    case inbound
-}
-
-/// Another node and where it listens.
-public struct Peer: Hashable, Sendable {
-    public var node: NodeID
-    public var address: NetworkAddress
-
-    public init(node: NodeID, address: NetworkAddress) {
-        self.node = node
-        self.address = address
+        /// Traps unless the first pause is positive and not longer than the longest.
+        public init(first: Span, longest: Span) {
+            precondition(first > .zero && longest >= first, "back-off from \(first) to \(longest)")
+            self.first = first
+            self.longest = longest
+        }
     }
-}
 
-/// An accepted connection of a client or a joining node. Never used twice in one process.
-public struct ConnectionID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
-    public var rawValue: UInt64
+    private let limits: Limits
+    private var pause: Span
 
-    public init(rawValue: UInt64) { self.rawValue = rawValue }
+    public init(_ limits: Limits) {
+        self.limits = limits
+        pause = limits.first
+    }
 
-    public static func < (left: ConnectionID, right: ConnectionID) -> Bool { left.rawValue < right.rawValue }
-    public var description: String { "\(rawValue)" }
-}
+    /// The next pause: evenly drawn from the upper half of a span that doubles from call to call, up to the longest.
+    public mutating func next(using generator: inout RandomGenerator) -> Span {
+        let longest = pause
+        pause = pause < limits.longest / 2 ? pause * 2 : limits.longest
+        return generator.span(in: longest / 2..<longest) + Span(nanoseconds: 1)
+    }
 
-/// The owner's answer to a handshake.
-public enum Admission: Hashable, Sendable {
-    case welcome
-    case reject(Rejection)
-}
-
-/// Traffic since the transport's start.
-public struct TransportStatistics: Hashable, Sendable {
-    public var framesReceived = 0
-    public var framesSent = 0
-    /// Bytes of frames, headers included.
-    public var bytesReceived = 0
-    public var bytesSent = 0
-    public var connectionsAccepted = 0
-    /// How often accepting was paused for lack of descriptors.
-    public var acceptsPaused = 0
-    /// Attempts to reach a node that did not lead to an open stream.
-    public var dialsFailed = 0
-    /// Connections closed because the other side broke the protocol.
-    public var violations = 0
-    /// Handshakes refused, by either side, those of TLS included.
-    public var rejections = 0
-    /// Connections that did not finish their handshake, or a frame, in time.
-    public var timeouts = 0
-    /// Frames refused because a queue was full.
-    public var refusedFull = 0
-    /// Clients disconnected because they did not read their answers.
-    public var slowClients = 0
-
-    public init() {}
+    /// After success: the next failure starts from the first pause again.
+    public mutating func reset() { pause = limits.first }
 }

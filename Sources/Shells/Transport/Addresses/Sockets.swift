@@ -3,14 +3,6 @@ package import NIOCore
 import NIOPosix
 
 #if canImport(Darwin)
-    import Darwin
-#elseif canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#endif
-
-#if canImport(Darwin)
     internal import Darwin
 #elseif canImport(Musl)
     internal import Musl
@@ -57,11 +49,11 @@ package enum Sockets {
         let channel =
             numeric.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: address.host, port: address.port)
         return channel.assumeIsolated()
-            .flatMapThrowing { try enter($0, connection, try security?.dialing(address.host)) }.nonisolated()
+            .flatMapThrowing { try install($0, connection, try security?.dialing(address.host)) }.nonisolated()
     }
 
     /// Adds `connection` to the channel's pipeline, behind TLS if there is any. Closes the channel if that fails.
-    static func enter(_ channel: any Channel, _ connection: Connection, _ tls: @autoclosure () throws -> TLSSession?)
+    static func install(_ channel: any Channel, _ connection: Connection, _ tls: @autoclosure () throws -> TLSSession?)
         throws
     {
         do {
@@ -83,7 +75,7 @@ package enum Sockets {
         on address: NetworkAddress, _ group: any EventLoopGroup, gate: @escaping @Sendable () -> AcceptGate,
         accept: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) -> EventLoopFuture<[any Channel]> {
-        let places = address.places
+        let places = address.listenAddresses
         return places.dropFirst().reduce(bind(places[0], group, gate, accept).map { [$0] }) { listeners, place in
             listeners.flatMap { listeners in
                 // If any port was requested, use the one that the first address got.
@@ -182,12 +174,12 @@ public struct PortReservation: Sendable {
         var port = address.port
         var files: [CInt] = []
         do {
-            for (position, place) in address.places.enumerated() {
+            for (position, place) in address.listenAddresses.enumerated() {
                 let place = try SocketAddress.makeAddressResolvingHost(place.host, port: port)
                 do {
                     let file = try check(socket(place.protocol.rawValue, stream, 0), "socket")
                     files.append(file)
-                    port = try bind(file, to: place)
+                    port = try bindReusable(file, to: place)
                 } catch let error as IOError
                     where position > 0 && [EADDRNOTAVAIL, EAFNOSUPPORT].contains(error.errnoCode)
                 {
@@ -216,33 +208,86 @@ public struct PortReservation: Sendable {
         private static let stream = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
     #endif
 
-    private static func bind(_ file: CInt, to place: SocketAddress) throws -> Int {
+    private static func bindReusable(_ file: CInt, to place: SocketAddress) throws -> Int {
         var isReused: CInt = 1
         try check(
             setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &isReused, socklen_t(MemoryLayout<CInt>.size)), "setsockopt")
-        _ = try place.withSockAddr { address, size in
-            #if canImport(Darwin)
-                try check(Darwin.bind(file, address, socklen_t(size)), "bind")
-            #elseif canImport(Musl)
-                try check(Musl.bind(file, address, socklen_t(size)), "bind")
-            #else
-                try check(Glibc.bind(file, address, socklen_t(size)), "bind")
-            #endif
-        }
-        var bound = sockaddr_storage()
-        var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
-        try withUnsafeMutablePointer(to: &bound) { storage in
-            _ = try storage.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                try check(getsockname(file, $0, &size), "getsockname")
-            }
-        }
-        // The third and fourth byte, in the network's order, in the addresses of both families.
-        return withUnsafeBytes(of: bound) { Int($0[2]) << 8 | Int($0[3]) }
+        try check(place.withSockAddr { bind(file, $0, socklen_t($1)) }, "bind")
+        return try localAddress(of: file).port ?? 0
     }
 
-    @discardableResult
-    private static func check(_ result: CInt, _ call: String) throws -> CInt {
-        guard result >= 0 else { throw IOError(errnoCode: errno, reason: call) }
-        return result
+}
+
+/// The addresses at which others reach this machine, for a node that listens on all of them without being told one.
+public enum OwnHost {
+    /// Best first: the source address for packets to a seed, then that of the default route, then those of the other
+    /// interfaces.
+    ///
+    /// Sends nothing and asks no name server. Loopback is included only if every seed is on it, or if there are neither
+    /// seeds nor other interfaces.
+    /// - Parameters:
+    ///   - listen: a wildcard address; if it is IPv4's, only IPv4 addresses are returned.
+    ///   - seeds: names among them are ignored.
+    public static func addresses(listeningOn listen: NetworkAddress, seeds: [NetworkAddress]) -> [String] {
+        let isIPv6 = listen.host.contains(":")
+        let places = seeds.compactMap { try? SocketAddress(ipAddress: $0.host, port: max(1, $0.port)) }
+        var found = places.compactMap(source)
+        // Networks reserved for documentation (RFC 5737, RFC 3849), so the default route is used.
+        found += ["192.0.2.1", "2001:db8::1"].compactMap { try? SocketAddress(ipAddress: $0, port: 9) }.compactMap(
+            source)
+        found += ((try? System.enumerateDevices()) ?? []).compactMap(\.address)
+        var hosts: [String] = []
+        for place in found {
+            guard let host = place.ipAddress, isIPv6 || place.protocol == .inet, isReachable(host),
+                !hosts.contains(host)
+            else { continue }
+            hosts.append(host)
+        }
+        if hosts.isEmpty, seeds.allSatisfy(\.isLoopback) { return ["127.0.0.1"] }
+        return hosts
+    }
+
+    /// False for loopback and link-local addresses.
+    private static func isReachable(_ host: String) -> Bool {
+        let address = NetworkAddress(host: host, port: 0)
+        return !address.isLoopback && !address.isWildcard && !host.hasPrefix("169.254.")
+            && !host.lowercased().hasPrefix("fe80:")
+    }
+
+    /// The address of this machine that a packet to `target` would come from.
+    private static func source(towards target: SocketAddress) -> SocketAddress? {
+        #if canImport(Darwin) || canImport(Musl)
+            let datagrams = SOCK_DGRAM
+        #else
+            let datagrams = CInt(SOCK_DGRAM.rawValue)
+        #endif
+        let file = socket(target.protocol.rawValue, datagrams, 0)
+        guard file >= 0 else { return nil }
+        defer { close(file) }
+        // A datagram socket that is connected has only looked up its route.
+        guard target.withSockAddr({ connect(file, $0, socklen_t($1)) }) == 0 else { return nil }
+        return try? localAddress(of: file)
+    }
+}
+
+@discardableResult
+private func check(_ result: CInt, _ call: String) throws -> CInt {
+    guard result >= 0 else { throw IOError(errnoCode: errno, reason: call) }
+    return result
+}
+
+/// The address that an IPv4 or IPv6 socket is bound to.
+private func localAddress(of file: CInt) throws -> SocketAddress {
+    var storage = sockaddr_storage()
+    var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
+    let result = withUnsafeMutablePointer(to: &storage) {
+        $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(file, $0, &size) }
+    }
+    try check(result, "getsockname")
+    let isIPv4 = CInt(storage.ss_family) == AF_INET
+    return withUnsafeBytes(of: storage) {
+        isIPv4
+            ? SocketAddress($0.loadUnaligned(as: sockaddr_in.self))
+            : SocketAddress($0.loadUnaligned(as: sockaddr_in6.self))
     }
 }

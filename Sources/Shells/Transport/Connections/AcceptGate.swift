@@ -1,4 +1,3 @@
-import HoldfastPrimitives
 package import Logging
 package import NIOCore
 import Synchronization
@@ -29,7 +28,7 @@ package final class AcceptGate: ChannelInboundHandler {
     /// Between two attempts.
     private static let pause = TimeAmount.milliseconds(200)
     /// How long there must be room before the shortage counts as over.
-    private static let calm = TimeAmount.seconds(2)
+    private static let recoveryTime = TimeAmount.seconds(2)
     private static let shortages = [EMFILE, ENFILE, ENOBUFS, ENOMEM]
 
     /// - Parameter connectionsMax: further connections wait.
@@ -64,7 +63,7 @@ package final class AcceptGate: ChannelInboundHandler {
 
     /// Accepts nothing for a moment, then checks again.
     private func wait(_ context: ChannelHandlerContext, for reason: String) {
-        let isFirst = watch.fellShort()
+        let isFirst = watch.noteShortage()
         (isPaused, shortAt) = (true, .now())
         update(context)
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
@@ -78,14 +77,14 @@ package final class AcceptGate: ChannelInboundHandler {
         logger.warning(
             "no room for more connections: they wait until others close; raise the limit of open files (ulimit -n, LimitNOFILE)",
             metadata: ["error": "\(reason)", "connections": "\(connections)"])
-        awaitCalm(context)
+        awaitRecovery(context)
     }
 
-    private func awaitCalm(_ context: ChannelHandlerContext) {
+    private func awaitRecovery(_ context: ChannelHandlerContext) {
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        context.eventLoop.scheduleTask(in: Self.calm) {
+        context.eventLoop.scheduleTask(in: Self.recoveryTime) {
             let (gate, context) = bound.value
-            guard .now() - gate.shortAt >= Self.calm else { return gate.awaitCalm(context) }
+            guard .now() - gate.shortAt >= Self.recoveryTime else { return gate.awaitRecovery(context) }
             gate.watch.recovered()
             gate.logger.info("connections are accepted again")
         }
@@ -131,43 +130,10 @@ public final class AcceptWatch: Sendable {
     public var pauses: Int { count.load(ordering: .relaxed) }
 
     /// True if the shortage is new.
-    func fellShort() -> Bool {
+    func noteShortage() -> Bool {
         count.wrappingAdd(1, ordering: .relaxed)
         return !isShortNow.exchange(true, ordering: .relaxed)
     }
 
     func recovered() { isShortNow.store(false, ordering: .relaxed) }
-}
-
-/// Limits log lines about unknown connections, so that these cannot fill a disk or hide other lines.
-struct StrangerLog {
-    /// Lines for each source, and for all, in one second.
-    static let linesOfSourceMax = 5
-    static let linesMax = 20
-    private static let window = Span.seconds(1)
-
-    private var begun = Instant(nanoseconds: .min)
-    private var lines: [String: Int] = [:]
-    private var total = 0
-    private var omitted = 0
-
-    /// Whether a line about this source may be written now.
-    mutating func admits(_ source: String, at now: Instant) -> Bool {
-        if now - begun >= Self.window { (begun, lines, total) = (now, [:], 0) }
-        let count = lines[source] ?? 0
-        guard count < Self.linesOfSourceMax, total < Self.linesMax else {
-            omitted += 1
-            return false
-        }
-        lines[source] = count + 1
-        total += 1
-        return true
-    }
-
-    /// How many lines were omitted in the last second, once it is over; 0 if none. Reported once.
-    mutating func takeOmitted(at now: Instant) -> Int {
-        guard omitted > 0, now - begun >= Self.window else { return 0 }
-        defer { omitted = 0 }
-        return omitted
-    }
 }

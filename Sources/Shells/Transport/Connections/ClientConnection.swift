@@ -101,19 +101,19 @@ public final class ClientConnection {
         hasEnded = true
         logger.debug(
             "a connection to a node has ended", metadata: ["remote.address": "\(address)", "error": "\(error)"])
-        let tell = onClose
+        let callback = onClose
         onOpen = nil
         onFrame = nil
         onReadCycleEnd = nil
         onWritable = nil
         onClose = nil
-        tell?(isClosing ? .closedHere : error)
+        callback?(isClosing ? .closedHere : error)
     }
 }
 
 @available(*, unavailable) extension ClientConnection: Sendable {}
 
-extension ClientConnection: ConnectionOwner {
+extension ClientConnection: DialingOwner {
     var identity: Identity { hello.identity }
 
     func opened(_ connection: Connection, _ welcome: Welcome) {
@@ -133,11 +133,4 @@ extension ClientConnection: ConnectionOwner {
         endLater(error)
     }
 
-    func admit(_ hello: Hello, on connection: Connection) -> Admission {
-        preconditionFailure("a hello was answered on a dialed connection")
-    }
-
-    func accepted(_ hello: Hello, on connection: Connection) {
-        preconditionFailure("a hello was accepted on a dialed connection")
-    }
 }

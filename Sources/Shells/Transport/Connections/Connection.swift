@@ -19,6 +19,19 @@ protocol ConnectionOwner: AnyObject {
     func closed(_ connection: Connection, _ error: TransportError)
 }
 
+/// The owner of connections that this side dials. `ConnectionMachine` refuses a hello on those.
+protocol DialingOwner: ConnectionOwner {}
+
+extension DialingOwner {
+    func admit(_ hello: Hello, on connection: Connection) -> Admission {
+        preconditionFailure("a hello was answered on a dialed connection")
+    }
+
+    func accepted(_ hello: Hello, on connection: Connection) {
+        preconditionFailure("a hello was accepted on a dialed connection")
+    }
+}
+
 /// Traffic counters, shared by the connections of one transport.
 final class Counters {
     var values = TransportStatistics()
@@ -33,8 +46,8 @@ final class Connection: ChannelInboundHandler {
     let id: ConnectionID
     /// In its owner's list of connections to flush.
     var isDirty = false
-    /// What the owner knows about it once the handshake is done.
-    var standing = Standing.handshaking
+    /// Who is at the other end.
+    var role = Role.handshaking
     /// Stop reading while more than this many bytes wait to be written; nil: never.
     var readPauseBytes: Int?
 
@@ -47,7 +60,7 @@ final class Connection: ChannelInboundHandler {
     /// The wire protocol's version on this connection; 1 until the handshake is done.
     var version: UInt16 { machine.version ?? 1 }
 
-    enum Standing: Hashable {
+    enum Role: Hashable {
         case handshaking
         case client
         case peer(NodeID, isBulk: Bool)
@@ -89,7 +102,7 @@ final class Connection: ChannelInboundHandler {
     /// Payload bytes of the largest frame that is accepted from now on.
     func acceptFrames(upTo limit: Int) { decoder.limit = limit }
 
-    // MARK: - Life
+    // MARK: Opening and closing
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
@@ -107,8 +120,8 @@ final class Connection: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let reason = tls?.explain(error) { return fail(reason) }
-        let isCut = error as? NIOSSLError == .uncleanShutdown
-        fail(.lost(isCut ? "the other side closed the connection" : "the connection broke: \(error)"))
+        let isUnclean = error as? NIOSSLError == .uncleanShutdown
+        fail(.lost(isUnclean ? "the other side closed the connection" : "the connection broke: \(error)"))
     }
 
     private func start(_ context: ChannelHandlerContext) {
@@ -145,16 +158,16 @@ final class Connection: ChannelInboundHandler {
         hasFinished = true
         _ = machine.end()
         deadline?.cancel()
-        owner.closed(self, failure ?? quietEnd)
+        owner.closed(self, failure ?? unexplainedEnd)
     }
 
     /// The other side ended the connection without a reason.
-    private var quietEnd: TransportError {
-        guard let tls, tls.dialed == nil, standing == .handshaking, let peer = tls.peer else {
+    private var unexplainedEnd: TransportError {
+        guard let tls, tls.dialed == nil, role == .handshaking, let peer = tls.peer else {
             return .lost("the other side closed the connection")
         }
         return .untrusted(
-            "the other side, with a certificate for \(peer.hosts.listedHosts), closed the connection after the TLS handshake without a word: "
+            "the other side, with a certificate for \(peer.hosts.listedHosts), closed the connection right after the TLS handshake: "
                 + "does this node's certificate name the host that was dialed?")
     }
 
@@ -162,15 +175,13 @@ final class Connection: ChannelInboundHandler {
         guard let host = address.ipAddress, let port = address.port else { return "\(address)" }
         return NetworkAddress(host: host, port: port).description
     }
-}
 
-// MARK: - Reading
+    // MARK: Reading
 
-extension Connection {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var piece = unwrapInboundIn(data)
         counters.values.bytesReceived += piece.readableBytes
-        if !machine.isOpen, isStrange(piece) { return }
+        if !machine.isOpen, refusesTLS(piece) { return }
         do {
             while !machine.isEnded, let frame = try decoder.next(&piece) {
                 counters.values.framesReceived += 1
@@ -187,7 +198,7 @@ extension Connection {
     }
 
     /// Ends the connection if the other side uses TLS and this side does not.
-    private func isStrange(_ first: ByteBuffer) -> Bool {
+    private func refusesTLS(_ first: ByteBuffer) -> Bool {
         guard tls == nil, !machine.isEnded, !decoder.isMidFrame, TLSRecord.begins(first.readableBytesView) else {
             return false
         }
@@ -248,7 +259,7 @@ extension Connection {
     /// Ends the connection if the other side's certificate is no longer valid.
     /// - Parameter now: seconds since 1970.
     func checkCertificate(at now: Int64) {
-        if isOpen, let objection = tls?.objection(at: now) { fail(objection) }
+        if isOpen, let certificateError = tls?.certificateError(at: now) { fail(certificateError) }
     }
 
     /// Reasons not to read, any of which is enough.
@@ -276,11 +287,9 @@ extension Connection {
         // Fails only on a channel that is closed already, and then there is nothing to read.
         try? context?.channel.syncOptions?.setOption(.autoRead, value: value)
     }
-}
 
-// MARK: - Writing
+    // MARK: Writing
 
-extension Connection {
     /// Queues a frame for the next `flush()`.
     ///
     /// - Returns: false, with nothing queued, if the connection is not open or its queue is full.
@@ -308,7 +317,7 @@ extension Connection {
             context.flush()
             queue.recycle(last)
         }
-        settle()
+        updateFlowControl()
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -316,7 +325,7 @@ extension Connection {
     }
 
     /// Tells a refused sender to go on, and reads or does not read by how much still waits.
-    private func settle() {
+    private func updateFlowControl() {
         if queue.mayResume {
             queue.wasRefused = false
             owner.drained(self)
@@ -336,62 +345,5 @@ extension Connection {
         counters.values.framesSent += 1
         counters.values.bytesSent += buffer.readableBytes
         context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
-    }
-}
-
-/// All streams between this node and another, in both directions.
-final class PeerLink {
-    let node: NodeID
-    /// Nil while the node is known only because it dialed.
-    var main: Dialer?
-    var bulk: Dialer?
-    var inboundMain: Connection?
-    var inboundBulk: Connection?
-    var liveness = PeerLiveness()
-
-    init(node: NodeID) { self.node = node }
-
-    var isNamed: Bool { main != nil }
-    var isEmpty: Bool { main == nil && inboundMain == nil && inboundBulk == nil }
-
-    /// Closes everything; later events of these connections are ignored.
-    func stop() {
-        main?.stop()
-        bulk?.stop()
-        let inbound = [inboundMain, inboundBulk]
-        inboundMain = nil
-        inboundBulk = nil
-        for connection in inbound { connection?.close() }
-    }
-}
-
-/// What is known about a node's process: its newest start, and whether its loss has been reported.
-struct PeerLiveness: Hashable, Sendable {
-    /// The starts of the process that was accepted last.
-    private(set) var starts = StartHistory()
-    /// A main stream has come up since the last loss.
-    private(set) var isUp = false
-
-    /// Whether `starts` lacks a known start: then it is an old process, or one on an old or copied folder.
-    func isStale(_ starts: StartHistory) -> Bool { starts.lacks(start: self.starts.count, of: self.starts.process) }
-
-    /// A main stream with the newest process of `starts` is up.
-    ///
-    /// - Returns: whether the process is a new one, and whether the loss of the previous one must still be reported.
-    mutating func connected(_ starts: StartHistory) -> (isAnotherProcess: Bool, wasUp: Bool) {
-        precondition(!isStale(starts), "start \(starts.count) was accepted after start \(self.starts.count)")
-        let isAnother = self.starts.count != 0 && starts.count > self.starts.count
-        let wasUp = isAnother && isUp
-        self.starts = starts
-        isUp = true
-        return (isAnother, wasUp)
-    }
-
-    /// A main stream broke.
-    ///
-    /// - Returns: whether that is news.
-    mutating func lost() -> Bool {
-        defer { isUp = false }
-        return isUp
     }
 }

@@ -13,7 +13,7 @@ struct ConnectionMachine: Sendable {
     }
 
     /// What a frame asks of the connection.
-    enum Step: Hashable {
+    enum Action: Hashable {
         /// Deliver the frame to the owner.
         case deliver
         /// Decide on the hello, and call `decide`.
@@ -42,7 +42,7 @@ struct ConnectionMachine: Sendable {
     /// What to send once the connection is open.
     var greeting: Hello? { if case .dialing(let hello) = state { hello } else { nil } }
 
-    mutating func received(_ frame: [UInt8], from address: String) -> Step {
+    mutating func received(_ frame: [UInt8], from address: String) -> Action {
         switch state {
         case .open: return .deliver
         case .ended: return .ignore
@@ -81,7 +81,7 @@ struct ConnectionMachine: Sendable {
         return !isEnded
     }
 
-    private mutating func accept(_ message: HandshakeMessage) -> Step {
+    private mutating func accept(_ message: HandshakeMessage) -> Action {
         guard case .hello(let hello) = message else {
             return fail(
                 .protocolViolation("the handshake begins with an answer"),
@@ -99,7 +99,7 @@ struct ConnectionMachine: Sendable {
         return .ask(hello)
     }
 
-    private mutating func conclude(_ hello: Hello, _ message: HandshakeMessage, _ address: String) -> Step {
+    private mutating func conclude(_ hello: Hello, _ message: HandshakeMessage, _ address: String) -> Action {
         switch message {
         case .hello: return fail(.protocolViolation("the handshake is answered with a handshake"), answer: nil)
         case .rejection(let rejection): return fail(.rejected(by: address, rejection), answer: nil)
@@ -112,7 +112,7 @@ struct ConnectionMachine: Sendable {
         }
     }
 
-    private mutating func fail(_ error: TransportError, answer: Rejection?) -> Step {
+    private mutating func fail(_ error: TransportError, answer: Rejection?) -> Action {
         state = .ended
         return .fail(error, answer: answer)
     }

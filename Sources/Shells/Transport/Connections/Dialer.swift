@@ -1,11 +1,11 @@
-public import HoldfastPrimitives
+import HoldfastPrimitives
 import Logging
 import NIOCore
 
 /// Keeps one stream to one peer open, redialing after growing pauses.
 ///
 /// The bulk stream is dialed when it is first needed, and after a loss when it is needed again.
-final class Dialer: ConnectionOwner {
+final class Dialer: DialingOwner {
     let node: NodeID
     let isBulk: Bool
     private(set) var address: NetworkAddress
@@ -38,13 +38,13 @@ final class Dialer: ConnectionOwner {
     var connection: Connection? { if case .open(let connection) = state { connection } else { nil } }
 
     /// Dials now, unless the stream is open or under way.
-    func want() {
+    func connect() {
         isWanted = true
         if case .idle = state { dial() }
     }
 
     /// The peer is known to be alive: dials at once.
-    func nudge() {
+    func retryNow() {
         guard case .waiting(let pause) = state, isWanted else { return }
         pause.cancel()
         dial()
@@ -57,7 +57,7 @@ final class Dialer: ConnectionOwner {
     }
 
     /// Uses the new address for the next dial; an open stream stays.
-    func follow(_ address: NetworkAddress) {
+    func setAddress(_ address: NetworkAddress) {
         guard address != self.address else { return }
         self.address = address
         backoff.reset()
@@ -98,7 +98,7 @@ final class Dialer: ConnectionOwner {
 
     func opened(_ connection: Connection, _ welcome: Welcome) {
         guard case .dialing(let current) = state, current === connection else { return }
-        if let rejection = transport.doubts(welcome, from: self) {
+        if let rejection = transport.rejection(of: welcome, from: self) {
             // The process that answers is not the node's newest.
             connection.fail(.rejectedHere(rejection))
             return
@@ -107,7 +107,7 @@ final class Dialer: ConnectionOwner {
         connection.starts = welcome.identity.starts
         openSince = .now()
         reported = nil
-        connection.standing = .peer(node, isBulk: isBulk)
+        connection.role = .peer(node, isBulk: isBulk)
         transport.opened(self)
     }
 
@@ -134,14 +134,6 @@ final class Dialer: ConnectionOwner {
 
     func readCompleted(on connection: Connection) { transport.scheduleTurn() }
 
-    func admit(_ hello: Hello, on connection: Connection) -> Admission {
-        preconditionFailure("a hello was answered on a dialed connection")
-    }
-
-    func accepted(_ hello: Hello, on connection: Connection) {
-        preconditionFailure("a hello was accepted on a dialed connection")
-    }
-
     // MARK: - Trying again
 
     private func failed(_ connection: Connection, _ error: TransportError) {
@@ -161,38 +153,4 @@ final class Dialer: ConnectionOwner {
         }
         state = .waiting(task)
     }
-}
-
-/// The pause before the next attempt: doubling, with jitter, so that many clients that lost a peer do not return at
-/// once.
-public struct Backoff: Sendable, Hashable {
-    public struct Limits: Sendable, Hashable {
-        public var first: Span
-        public var longest: Span
-
-        /// Traps unless the first pause is positive and not longer than the longest.
-        public init(first: Span, longest: Span) {
-            precondition(first > .zero && longest >= first, "back-off from \(first) to \(longest)")
-            self.first = first
-            self.longest = longest
-        }
-    }
-
-    private let limits: Limits
-    private var pause: Span
-
-    public init(_ limits: Limits) {
-        self.limits = limits
-        pause = limits.first
-    }
-
-    /// The next pause: evenly drawn from the upper half of a span that doubles from call to call, up to the longest.
-    public mutating func next(using generator: inout RandomGenerator) -> Span {
-        let longest = pause
-        pause = pause < limits.longest / 2 ? pause * 2 : limits.longest
-        return generator.span(in: longest / 2..<longest) + Span(nanoseconds: 1)
-    }
-
-    /// After success: the next failure starts from the first pause again.
-    public mutating func reset() { pause = limits.first }
 }

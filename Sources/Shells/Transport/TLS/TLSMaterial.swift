@@ -17,7 +17,7 @@ struct TLSMaterial: Sendable {
     /// The certificates in the CA's file.
     var roots: Set<NIOSSLCertificate>
     /// How often a certificate was removed from the file since the process started.
-    var withdrawals = 0
+    var caRemovals = 0
     var summary: CertificateSummary
     /// The CA's that is valid the longest: while a CA is replaced, the file has two.
     var authority: CertificateSummary
@@ -39,7 +39,7 @@ struct TLSMaterial: Sendable {
         let key: NIOSSLPrivateKey
         do { key = try NIOSSLPrivateKey(file: keyFile, format: .pem) } catch {
             throw .certificates(
-                "\(keyFile) holds no private key in PEM, or one under a passphrase, which nobody is there to type")
+                "\(keyFile) holds no private key in PEM, or one with a passphrase, which is not supported")
         }
         do {
             var client = TLSConfiguration.makeClientConfiguration()

@@ -1,5 +1,5 @@
-public import Logging
-public import NIOCore
+import Logging
+import NIOCore
 internal import NIOSSL
 
 #if canImport(Darwin)
@@ -16,8 +16,8 @@ struct TLSSession {
     /// The host that this side dialed; nil if the other side dialed.
     let dialed: String?
     let security: TransportSecurity
-    /// `TLSMaterial.withdrawals` at the beginning of the connection.
-    let withdrawals: Int
+    /// `TLSMaterial.caRemovals` at the beginning of the connection.
+    let caRemovals: Int
 
     private var caFile: String { security.caFile }
     private var isDialing: Bool { dialed != nil }
@@ -28,11 +28,11 @@ struct TLSSession {
 
     /// Why the other side's certificate, accepted during the handshake, is no longer valid; nil if it is.
     /// - Parameter now: seconds since 1970.
-    func objection(at now: Int64) -> TransportError? {
+    func certificateError(at now: Int64) -> TransportError? {
         if let end = handler.peerCertificate.map({ Int64($0.notValidAfter) }), now > end {
             return .untrusted("\(other)'s certificate expired on \(Self.date(end)); it must connect with a new one")
         }
-        guard security.material.withdrawals != withdrawals else { return nil }
+        guard security.material.caRemovals != caRemovals else { return nil }
         return .untrusted("a CA was removed from \(caFile): \(other) must connect again, with a certificate of this CA")
     }
 
@@ -56,12 +56,14 @@ struct TLSSession {
                 ? .untrusted("the node closed the connection during the TLS handshake; does it serve with TLS?") : nil
         }
         let text = reasons.map(\.description).joined(separator: "; ")
-        return .untrusted(own(text) ?? told(text) ?? "the TLS handshake failed: \(text)")
+        return .untrusted(localReason(text) ?? alertReason(text) ?? "the TLS handshake failed: \(text)")
     }
 
     /// An error that this side found.
-    private func own(_ text: String) -> String? {
-        if text.contains("CERTIFICATE_VERIFY_FAILED") { return "\(other)'s certificate is not accepted: \(verdict)" }
+    private func localReason(_ text: String) -> String? {
+        if text.contains("CERTIFICATE_VERIFY_FAILED") {
+            return "\(other)'s certificate is not accepted: \(distrustReason)"
+        }
         if text.contains("PEER_DID_NOT_RETURN_A_CERTIFICATE") {
             return
                 "the other side has no certificate: every client needs one of this cluster's CA, as `holdfast certificates client` makes"
@@ -76,7 +78,7 @@ struct TLSSession {
     }
 
     /// An error that the other side sent in an alert (RFC 8446 §6.2).
-    private func told(_ text: String) -> String? {
+    private func alertReason(_ text: String) -> String? {
         let reason: String
         if text.contains("CERTIFICATE_REQUIRED") {
             return
@@ -99,7 +101,7 @@ struct TLSSession {
     }
 
     /// Why the other side's certificate is not accepted, as far as the certificate shows.
-    private var verdict: String {
+    private var distrustReason: String {
         guard let peer else { return "it is not of the CA in \(caFile)" }
         let now = Self.now
         if now > peer.notValidAfter {
@@ -140,20 +142,8 @@ enum TLSRecord {
     }
 }
 
-extension TransportSecurity {
-    /// Puts TLS at the head of an HTTP connection's pipeline: with this side's certificate, and without asking for the
-    /// other's.
-    public func secureHTTP(_ channel: any Channel, logger: Logger) throws {
-        let material = material
-        let session = TLSSession(
-            handler: NIOSSLServerHandler(context: material.http), dialed: nil, security: self,
-            withdrawals: material.withdrawals)
-        try channel.pipeline.syncOperations.addHandlers([session.handler, HTTPSGuard(session, logger: logger)])
-    }
-}
-
 /// Logs TLS errors of an HTTP connection, and answers plain `http://` requests in plain text.
-private final class HTTPSGuard: ChannelInboundHandler {
+final class HTTPSGuard: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 

@@ -1,4 +1,5 @@
-internal import NIOCore
+public import Logging
+public import NIOCore
 internal import NIOSSL
 internal import Synchronization
 
@@ -46,8 +47,8 @@ public final class TransportSecurity: Sendable {
         guard isForced || !isSame else { return false }
         var material = try TLSMaterial(caFile, certificateFile, keyFile)
         state.withLock { state in
-            let isWithdrawn = !state.material.roots.isSubset(of: material.roots)
-            material.withdrawals = state.material.withdrawals + (isWithdrawn ? 1 : 0)
+            let isCARemoved = !state.material.roots.isSubset(of: material.roots)
+            material.caRemovals = state.material.caRemovals + (isCARemoved ? 1 : 0)
             state.material = material
         }
         return true
@@ -70,18 +71,26 @@ public final class TransportSecurity: Sendable {
         do {
             let material = material
             let handler = try NIOSSLClientHandler(context: material.client, serverHostname: isNumeric ? nil : host)
-            return TLSSession(handler: handler, dialed: host, security: self, withdrawals: material.withdrawals)
+            return TLSSession(handler: handler, dialed: host, security: self, caRemovals: material.caRemovals)
         } catch {
             throw TransportError(.invalidAddress, "\"\(host)\" cannot be the name of a host in a certificate: \(error)")
         }
     }
 
     /// For a connection that another node or a client has dialed.
-    func accepting() -> TLSSession {
+    func accepting(isHTTP: Bool = false) -> TLSSession {
         let material = material
         return TLSSession(
-            handler: NIOSSLServerHandler(context: material.server), dialed: nil, security: self,
-            withdrawals: material.withdrawals)
+            handler: NIOSSLServerHandler(context: isHTTP ? material.http : material.server), dialed: nil,
+            security: self,
+            caRemovals: material.caRemovals)
+    }
+
+    /// Puts TLS at the head of an HTTP connection's pipeline: with this side's certificate, and without asking for the
+    /// other's.
+    public func secureHTTP(_ channel: any Channel, logger: Logger) throws {
+        let session = accepting(isHTTP: true)
+        try channel.pipeline.syncOperations.addHandlers([session.handler, HTTPSGuard(session, logger: logger)])
     }
 }
 

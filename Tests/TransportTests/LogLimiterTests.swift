@@ -3,13 +3,13 @@ import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct StrangerLogTests {
+@Suite struct LogLimiterTests {
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func `one source has a few lines a second, and what was left out is told once`() {
-        var log = StrangerLog()
+        var log = LogLimiter()
         let admitted = (0..<800).count { _ in log.admits("10.0.0.1", at: at(1_000)) }
-        #expect(admitted == StrangerLog.linesOfSourceMax)
+        #expect(admitted == LogLimiter.linesOfSourceMax)
         let other = log.admits("10.0.0.2", at: at(1_100))
         let told = [1_900, 2_000, 2_000].map { log.takeOmitted(at: at($0)) }
         let later = log.admits("10.0.0.1", at: at(2_001))
@@ -18,10 +18,10 @@ import Testing
     }
 
     @Test func `many sources share one bound`() {
-        var log = StrangerLog()
+        var log = LogLimiter()
         let admitted = (0..<1_000).count { log.admits("host \($0)", at: at(5)) }
         let omitted = log.takeOmitted(at: at(1_005))
-        #expect(admitted == StrangerLog.linesMax)
-        #expect(omitted == 1_000 - StrangerLog.linesMax)
+        #expect(admitted == LogLimiter.linesMax)
+        #expect(omitted == 1_000 - LogLimiter.linesMax)
     }
 }
