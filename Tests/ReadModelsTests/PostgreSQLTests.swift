@@ -58,7 +58,7 @@ struct PostgreSQLTests {
 
     private func open(_ schema: String = "sums", _ projection: PostgreSQLProjection = .sums) async throws -> SchemaStore
     {
-        try #require(try await SchemaStore.open(schema, at: server.address, for: projection, isAlone: false))
+        try #require(try await SchemaStore.open(schema, at: server.address, for: projection, isExclusive: false))
     }
 
     /// A separate connection.

@@ -1,5 +1,5 @@
-internal import HoldfastEngine
-internal import HoldfastNode
+package import HoldfastNode
+internal import HoldfastProtocol
 
 /// A connection inside a transaction, with which a projection writes its rows.
 ///
@@ -13,8 +13,8 @@ public final class PostgreSQLDatabase {
     private var statementsMade = 0
     private var isPipelined = false
     private var isLost = false
-    /// Those whose answers have not been read.
-    private var pending: [Command] = []
+    /// Commands whose answers have not been read.
+    private var unanswered: [Command] = []
     private var item: FeedItem?
     /// The first error of a transaction that can no longer be committed, even if `apply` caught it.
     private var fault: (any Error)?
@@ -24,12 +24,12 @@ public final class PostgreSQLDatabase {
     private struct Command {
         /// The change that it is for.
         var item: FeedItem?
-        /// The text that it has the server keep.
+        /// The SQL that it prepares, if any.
         var prepared: String?
     }
 
     /// Commands that may be on their way together.
-    private static let pendingMax = 1_024
+    private static let unansweredMax = 1_024
     /// How many prepared statements to keep: code that writes values into the SQL text creates a new one each time.
     private static let statementsMax = 256
 
@@ -75,24 +75,27 @@ public final class PostgreSQLDatabase {
 
     /// Runs a statement that returns no rows. `$1` stands for the first value, and so on.
     ///
-    /// Without values, and where tables are made, it may be several statements with semicolons between.
-    /// - Throws: ``PostgreSQLError``, where a change is applied perhaps by a later call. PostgreSQL commits no
-    ///   transaction in which a statement has failed: one whose error you catch fails all the same, unless you go back
-    ///   to a `SAVEPOINT` that you have set before.
+    /// In `makeTables`, SQL without values may be several statements, separated by semicolons.
+    /// - Throws: ``PostgreSQLError``; in `apply`, a later call may throw it. A failed statement fails the whole
+    ///   transaction even if you catch its error, unless you roll back to a `SAVEPOINT`.
     public func execute(_ sql: String, _ values: (any PostgreSQLValue)?...) throws {
         guard isPipelined else { return library.clear(try run(sql, values)) }
         try send(sql, values)
-        if pending.count >= Self.pendingMax { try settleAll() }
+        if unanswered.count >= Self.unansweredMax { try checkAnswers() }
     }
 
     /// Runs a statement, and waits for its rows.
     /// - Throws: ``PostgreSQLError``, as ``execute(_:_:)``; also of a statement before this one.
     public func rows(_ sql: String, _ values: (any PostgreSQLValue)?...) throws -> [PostgreSQLRow] {
+        try fetch(sql, values).map(PostgreSQLRow.init)
+    }
+
+    private func fetch(_ sql: String, _ values: [(any PostgreSQLValue)?]) throws -> [[String: String]] {
         let result: OpaquePointer?
         if isPipelined {
-            try settleAll()
+            try checkAnswers()
             try send(sql, values)
-            result = try settle()
+            result = try readAnswers()
         } else {
             result = try run(sql, values)
         }
@@ -103,7 +106,7 @@ public final class PostgreSQLDatabase {
             for (number, column) in columns.enumerated() where library.getisnull(result, row, CInt(number)) == 0 {
                 fields[column] = library.getvalue(result, row, CInt(number)).map { String(cString: $0) }
             }
-            return PostgreSQLRow(fields: fields)
+            return fields
         }
     }
 
@@ -118,7 +121,7 @@ public final class PostgreSQLDatabase {
         note(error)
         guard let error else { return result }
         library.clear(result)
-        // Of later statements PostgreSQL says only that there was an error before.
+        // For later statements PostgreSQL only reports that the transaction has failed.
         throw fault ?? error
     }
 
@@ -132,13 +135,13 @@ public final class PostgreSQLDatabase {
                 statements[sql] = name
             }
             guard library.sendPrepare(handle, name, sql, 0, nil) == 1 else { throw lost() }
-            pending.append(Command(item: item, prepared: sql))
+            unanswered.append(Command(item: item, prepared: sql))
         }
         let isSent = try withParameters(values) {
             library.sendQueryPrepared(handle, name, CInt(values.count), $0, nil, nil, 0)
         }
         guard isSent == 1 else { throw lost() }
-        pending.append(Command(item: item))
+        unanswered.append(Command(item: item))
     }
 
     private func withParameters<R>(_ values: [(any PostgreSQLValue)?], _ body: (LibPQ.Texts?) -> R) throws -> R {
@@ -166,19 +169,19 @@ public final class PostgreSQLDatabase {
     ///
     /// - Returns: the last one, for its rows.
     /// - Throws: the first error.
-    private func settle() throws -> OpaquePointer? {
-        guard !pending.isEmpty else { return nil }
-        defer { pending.removeAll(keepingCapacity: true) }
+    private func readAnswers() throws -> OpaquePointer? {
+        guard !unanswered.isEmpty else { return nil }
+        defer { unanswered.removeAll(keepingCapacity: true) }
         guard library.pipelineSync(handle) == 1 else { throw lost() }
         var first: (error: PostgreSQLError, item: FeedItem?)?
         var last: OpaquePointer?
-        for command in pending where !isLost {
+        for command in unanswered where !isLost {
             var isAnswered = false
             while let result = library.getResult(handle) {
                 isAnswered = true
                 library.clear(last)
                 last = result
-                // It was refused, or passed over after another error.
+                // It was refused, or skipped after another error.
                 if let sql = command.prepared, library.resultStatus(result) != LibPQ.commandDone {
                     statements[sql] = nil
                 }
@@ -194,7 +197,7 @@ public final class PostgreSQLDatabase {
         throw first.error
     }
 
-    /// Remembers why the transaction cannot be committed, until its end or until somebody goes back to a savepoint.
+    /// Remembers why the transaction cannot be committed, until its end or a rollback to a savepoint.
     private func note(_ error: PostgreSQLError?, of item: FeedItem? = nil) {
         guard library.transactionStatus(handle) == LibPQ.inFailedTransaction else { return fault = nil }
         guard fault == nil, let error else { return }
@@ -222,14 +225,14 @@ public final class PostgreSQLDatabase {
     /// Attributes errors from here on to this change.
     func begin(_ item: FeedItem) { self.item = item }
 
-    /// Runs `body` in one transaction. If it throws, nothing of it is there.
+    /// Runs `body` in one transaction, which is rolled back if it throws.
     ///
-    /// - Parameter isReading: whether it reads alone, and sees everything as of one moment.
+    /// - Parameter isReading: whether it only reads, from one snapshot.
     func transact<R>(isReading: Bool = false, _ body: (PostgreSQLDatabase) throws -> R) throws -> R {
         library.clear(try run(isReading ? "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY" : "BEGIN", []))
         do {
             let value = try body(self)
-            // Who reads may do without what cannot be read.
+            // A reader may catch an error and still return a result.
             if !isReading { try requireTransaction() }
             library.clear(try run("COMMIT", []))
             return value
@@ -250,7 +253,7 @@ public final class PostgreSQLDatabase {
             )
     }
 
-    /// The same without waiting for each answer.
+    /// Runs `body` in one transaction, without waiting for each answer.
     ///
     /// - Throws: `StoppedChange` if a change is at fault.
     func pipeline<R>(_ body: (PostgreSQLDatabase) throws -> R) throws -> R {
@@ -260,15 +263,15 @@ public final class PostgreSQLDatabase {
             try send("BEGIN", [])
             let value = try body(self)
             item = nil
-            try settleAll()
+            try checkAnswers()
             try requireTransaction()
             try send("COMMIT", [])
-            try settleAll()
+            try checkAnswers()
             leavePipeline()
             return value
         } catch {
             item = nil
-            if isConnected { try? settleAll() }
+            if isConnected { try? checkAnswers() }
             guard isConnected else { throw error }
             // An earlier change may be at fault.
             let cause = fault ?? error
@@ -281,12 +284,16 @@ public final class PostgreSQLDatabase {
         }
     }
 
-    private func settleAll() throws { library.clear(try settle()) }
+    private func checkAnswers() throws { library.clear(try readAnswers()) }
 
     private func leavePipeline() {
         _ = library.exitPipelineMode(handle)
         isPipelined = false
     }
+}
+
+extension PostgreSQLDatabase: ModelTables {
+    package func textRows(_ sql: String, _ values: [String]) throws -> [[String: String]] { try fetch(sql, values) }
 }
 
 /// A row of a result.
@@ -297,4 +304,26 @@ public struct PostgreSQLRow: Hashable, Sendable {
     public subscript<Value: PostgreSQLValue>(column: String) -> Value? {
         fields[column].flatMap { Value(postgreSQLText: $0) }
     }
+}
+
+/// An error from PostgreSQL or its client library.
+public struct PostgreSQLError: Error, Hashable, CustomStringConvertible {
+    /// The SQLSTATE, such as `23505` for a duplicate row; empty if the connection is lost.
+    /// - SeeAlso: https://www.postgresql.org/docs/current/errcodes-appendix.html
+    public var code: String
+    /// The server's message, with its detail and hint.
+    public var message: String
+
+    /// The code and the message.
+    public var description: String { code.isEmpty ? message : "\(message) (SQLSTATE \(code))" }
+
+    /// Whether the server, the connection or the transaction is the cause, rather than the statement.
+    var isOfServer: Bool {
+        code.isEmpty
+            || ["08", "25", "28", "3D", "40", "53", "55", "57", "58", "XX"].contains(String(code.prefix(2)))
+    }
+
+    static let connectionLost = ""
+    static let lockNotAvailable = "55P03"
+    static let (noSuchTable, noSuchSchema) = ("42P01", "3F000")
 }

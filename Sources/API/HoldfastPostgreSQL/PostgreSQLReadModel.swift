@@ -2,7 +2,81 @@ public import HoldfastEntities
 public import HoldfastNode
 public import Logging
 public import ServiceLifecycle
-internal import Synchronization
+
+/// Defines a read model in PostgreSQL: its tables, and how each change of an entity updates their rows.
+///
+/// ```swift
+/// let balances = PostgreSQLProjection("balances") { database in
+///     try database.execute("CREATE TABLE balances(id text PRIMARY KEY, cents bigint NOT NULL)")
+/// }
+/// .following(BankAccount.self) { change, database in
+///     guard case .deposited(let cents) = change.event else { return }
+///     try database.execute(
+///         "INSERT INTO balances AS old VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET cents = old.cents + $2", change.id, cents)
+/// }
+/// ```
+/// Changes of one entity come in order. Between different shards there is no order, so the rows must not depend on one.
+public struct PostgreSQLProjection: Sendable {
+    /// The name of the schema with the tables.
+    public let name: String
+    /// Raise it with every change to the tables or to how they are written: the rows are then rebuilt from the first
+    /// event on.
+    public let version: Int
+    let makeTables: @Sendable (PostgreSQLDatabase) throws -> Void
+    private(set) var sources: [RowSource<PostgreSQLDatabase>] = []
+
+    /// Creates a projection that does not follow any kind yet.
+    ///
+    /// - Parameters:
+    ///   - name: 1 to 54 letters, digits, `-` and `_`.
+    ///   - makeTables: creates the tables in an empty schema, which is the default for table names. Names that start
+    ///     with `holdfast_` are reserved.
+    public init(
+        _ name: String, version: Int = 1, makeTables: @escaping @Sendable (PostgreSQLDatabase) throws -> Void
+    ) {
+        self.name = name
+        self.version = version
+        self.makeTables = makeTables
+    }
+
+    /// Returns the projection with another kind to follow.
+    ///
+    /// - Parameters:
+    ///   - erased: deletes an erased entity's rows; without it they stay. The same rules apply as to `apply`.
+    ///   - apply: writes the change to the rows and has no other effects: it runs in one transaction with the read
+    ///     model's position, and runs again if that is rolled back. If it throws or PostgreSQL reports an error, the
+    ///     changes of that shard stop there, and the log names the change.
+    public func following<E: Entity>(
+        _: E.Type, erased: (@Sendable (_ entity: ErasedID, _ database: PostgreSQLDatabase) throws -> Void)? = nil,
+        apply: @escaping @Sendable (_ change: Change<E>, _ database: PostgreSQLDatabase) throws -> Void
+    ) -> PostgreSQLProjection {
+        var projection = self
+        projection.sources.append(RowSource(E.self, erased: erased, apply: apply))
+        return projection
+    }
+
+    /// PostgreSQL truncates longer names, and a rebuild uses a schema whose name has nine more characters.
+    private static let nameMax = 54
+
+    /// Why the projection is invalid; nil if it is valid.
+    var flaw: String? {
+        RowSource.flaw(of: name, sources)
+            ?? (name.utf8.count > Self.nameMax ? "a schema's name has \(Self.nameMax) letters at most: “\(name)”" : nil)
+    }
+}
+
+extension ErasedID {
+    /// Deletes the rows whose `column` has the entity's id. Reads all ids of the table, as an erasure only leaves a
+    /// hash of the id.
+    public func deleteRows(
+        of table: String, where column: String = "id", in database: PostgreSQLDatabase
+    ) throws {
+        let (table, column) = (table.quoted, column.quoted)
+        let ids = try database.rows("SELECT DISTINCT \(column)::text AS id FROM \(table)")
+        let found = ids.lazy.compactMap { row -> String? in row["id"] }.first { matches($0) }
+        if let found { try database.execute("DELETE FROM \(table) WHERE \(column)::text = $1", found) }
+    }
+}
 
 /// Keeps tables in PostgreSQL up to date with entities' events, in a schema for each projection.
 ///
@@ -57,77 +131,61 @@ public final class PostgreSQLReadModel: Service {
     ///
     /// - Throws: `.timedOut`; `.malformed` for a receipt of a kind that the projection does not follow.
     public func wait<Reply>(for receipt: Receipt<Reply>, timeout: Duration = .seconds(10)) async throws {
-        try await keeper.wait(for: receipt, timeout: timeout) { kind in
-            try await reader.read { database in
-                try database.rows("SELECT position FROM holdfast_positions WHERE kind = $1", kind).first?["position"]
-            }
-        }
+        try await keeper.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
     }
 }
 
-/// A connection for reading, which reconnects after a failure.
-final class SchemaReader: Sendable {
-    let schema: String
+/// The PostgreSQL read models that a program runs beside its nodes, and manages with `projection list`, `rebuild` and
+/// `skip`.
+///
+/// ```swift
+/// let models = PostgreSQLReadModels([balances], in: "postgresql://localhost/shop")
+/// await HoldfastProgram(name: "bank", kinds: [BankAccount.self], readModels: models).run()
+/// ```
+public struct PostgreSQLReadModels: ReadModelSet {
+    private let projections: [PostgreSQLProjection]
     private let address: String
-    private let connection = Mutex<PostgreSQLConnection?>(nil)
 
-    init(schema: String, address: String) { (self.schema, self.address) = (schema, address) }
+    /// Creates the read models of `projections` in the database at an address in libpq's format. All nodes' processes
+    /// may use the same one.
+    public init(_ projections: [PostgreSQLProjection], in address: String) {
+        self.projections = projections
+        self.address = address
+    }
 
-    func read<Value: Sendable>(
-        _ body: @escaping @Sendable (PostgreSQLDatabase) throws -> Value
-    ) async throws -> Value {
-        try await run { database in
-            try database.transact(isReading: true, body)
+    /// Creates a ``PostgreSQLReadModel`` for each projection.
+    public func services(beside node: Node) throws -> [any Service] {
+        try projections.map { try PostgreSQLReadModel($0, in: address, of: node, logger: node.logger) }
+    }
+
+    /// The state of each read model, from its schema, whichever process writes it.
+    public func standings() async throws -> [ReadModelStanding] {
+        var states: [ReadModelStanding] = []
+        for projection in projections {
+            var state = ReadModelStanding(
+                name: projection.name, path: "schema \(projection.name)", kinds: projection.sources.map(\.kind))
+            do {
+                state = try await reader(projection.name).read { [state] in try $0.complete(state) }
+            } catch let error as PostgreSQLError where error.code == PostgreSQLError.noSuchTable {
+                // The schema does not exist yet.
+            } catch { state.problem = "\(error)" }
+            states.append(state)
         }
+        return states
     }
 
-    func run<Value: Sendable>(
-        _ body: @escaping @Sendable (PostgreSQLDatabase) throws -> Value
-    ) async throws -> Value {
-        if let kept = connection.withLock({ $0 }) {
-            do { return try await kept.run(body) } catch {
-                guard await !kept.isConnected else { throw error }
-                // The server may have ended it long ago.
-                connection.withLock { if $0 === kept { $0 = nil } }
-            }
-        }
-        let new = try await PostgreSQLConnection.open(address, schema: schema)
-        connection.withLock { $0 = new }
-        return try await new.run(body)
-    }
-}
-
-/// Connects a read model to its schema.
-private struct SchemaHome: RowHome {
-    let address: String
-    let projection: PostgreSQLProjection
-
-    var place: RowPlace { RowPlace(schema: projection.name) }
-    private var newSchema: String { projection.name + "__rebuild" }
-
-    func open() async throws -> SchemaStore? {
-        try await SchemaStore.open(projection.name, at: address, for: projection, isAlone: true)
+    /// Makes the process that writes a read model rebuild its rows. The old ones stay until then.
+    public func rebuild(_ name: String) async throws {
+        try await reader(name).run { try $0.requestRebuild() }
     }
 
-    func openAnew() async throws -> SchemaStore {
-        let connection = try await PostgreSQLConnection.open(address, schema: projection.name, isWriter: true)
-        defer { connection.close() }
-        // Checked before the rebuild, which may take long.
-        try await connection.run { try SchemaStore.requireUnneeded(projection.name, in: $0) }
-        try await dropNew(by: connection)
-        guard
-            let store = try await SchemaStore.open(newSchema, at: address, for: projection, isAlone: false)
-        else { throw ModelFault.overtaken }
-        return store
+    /// Skips the changes at which a read model's shards have stopped.
+    public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
+        try await reader(name).run { database in try database.transact { try $0.skipStops() } }
     }
 
-    func removeNew() async throws {
-        let connection = try await PostgreSQLConnection.open(address, schema: projection.name, isWriter: true)
-        defer { connection.close() }
-        try await dropNew(by: connection)
-    }
-
-    private func dropNew(by connection: PostgreSQLConnection) async throws {
-        try await connection.run { try $0.execute("DROP SCHEMA IF EXISTS \(newSchema.quoted) CASCADE") }
+    private func reader(_ name: String) throws -> SchemaReader {
+        try require(name, among: projections.map(\.name))
+        return SchemaReader(schema: name, address: address)
     }
 }

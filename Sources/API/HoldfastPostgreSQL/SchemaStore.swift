@@ -1,33 +1,29 @@
 internal import Foundation
-internal import HoldfastEngine
 internal import HoldfastNode
-internal import HoldfastPrimitives
+internal import HoldfastProtocol
 
 /// A read model's schema in PostgreSQL: the application's tables, and the read model's position in each kind's feed.
-///
-/// `holdfast_model`, `holdfast_positions` and `holdfast_stopped` are the same tables as in an SQLite read model.
-struct SchemaStore: Sendable {
+struct SchemaStore: SQLRowStore {
     let schema: String
     let connection: PostgreSQLConnection
-    /// Identifies one build of the rows. A process only writes to the build that it opened.
     let build: String
     /// The version of the projection that the rows belong to.
     let version: Int
 
     /// Opens the schema, or creates it.
     ///
-    /// - Parameter isAlone: whether to keep other processes from writing to it.
+    /// - Parameter isExclusive: whether to keep other processes from writing to it.
     /// - Returns: nil while another process writes to it.
     /// - Throws: `ModelFault.foreign` for a schema whose tables do not belong to a read model.
     static func open(
-        _ schema: String, at address: String, for projection: PostgreSQLProjection, isAlone: Bool
+        _ schema: String, at address: String, for projection: PostgreSQLProjection, isExclusive: Bool
     ) async throws -> SchemaStore? {
         let connection = try await PostgreSQLConnection.open(address, schema: schema, isWriter: true)
         do {
             let made: (build: String, version: Int)? = try await connection.run { database in
                 // The lock belongs to this connection and ends with it.
-                if isAlone,
-                    !(try database.isFirst("SELECT pg_try_advisory_lock(hashtextextended($1, 0))", "holdfast \(schema)"))
+                if isExclusive,
+                    !(try database.isTrue("SELECT pg_try_advisory_lock(hashtextextended($1, 0))", "holdfast \(schema)"))
                 {
                     return nil
                 }
@@ -47,95 +43,31 @@ struct SchemaStore: Sendable {
     private static func make(
         _ schema: String, for projection: PostgreSQLProjection, in database: PostgreSQLDatabase
     ) throws -> (build: String, version: Int) {
-        if try !database.isFirst("SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)", schema) {
+        if try !database.isTrue("SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)", schema) {
             try database.execute("CREATE SCHEMA \(schema.quoted)")
         }
-        if try !database.isFirst("SELECT to_regclass($1) IS NOT NULL", "\(schema.quoted).holdfast_model") {
+        if try !database.isTrue("SELECT to_regclass($1) IS NOT NULL", "\(schema.quoted).holdfast_model") {
             guard
-                try !database.isFirst(
+                try !database.isTrue(
                     "SELECT EXISTS (SELECT FROM pg_class WHERE relnamespace = $1::regnamespace)", schema.quoted)
             else { throw ModelFault.foreign("the schema \(schema)") }
-            try database.execute(
-                """
-                CREATE TABLE holdfast_model(name text NOT NULL, version bigint NOT NULL, build text NOT NULL, rebuild boolean NOT NULL DEFAULT false);
-                CREATE TABLE holdfast_positions(kind text PRIMARY KEY, position text NOT NULL);
-                CREATE TABLE holdfast_stopped(
-                    kind text, shard int, log_index bigint NOT NULL, id text NOT NULL, revision bigint NOT NULL, error text NOT NULL,
-                    skip boolean NOT NULL DEFAULT false, PRIMARY KEY(kind, shard));
-                """)
-            try database.execute(
-                "INSERT INTO holdfast_model(name, version, build) VALUES ($1, $2, $3)", projection.name,
-                projection.version, UUID())
+            try database.createModelTables(name: projection.name, version: projection.version, build: UUID().uuidString)
             try projection.makeTables(database)
         }
-        guard let row = try database.rows("SELECT build, version FROM holdfast_model").first,
-            let build: String = row["build"], let version: Int = row["version"]
-        else { throw ModelFault.foreign("the schema \(schema)") }
-        return (build, version)
+        guard let model = try database.model() else { throw ModelFault.foreign("the schema \(schema)") }
+        return model
     }
-}
 
-extension SchemaStore: RowStore {
+    // MARK: Writing
+
     var place: RowPlace { RowPlace(schema: schema) }
 
-    func position(of kind: String, from beginning: FeedPosition) async throws -> FeedPosition {
-        let text: String? = try await connection.run { database in
-            try database.execute(
-                "INSERT INTO holdfast_positions VALUES ($1, $2) ON CONFLICT DO NOTHING", kind, "\(beginning)")
-            return try database.rows("SELECT position FROM holdfast_positions WHERE kind = $1", kind).first?["position"]
-        }
-        return try FeedPosition(text ?? "")
-    }
-
-    func stoppedShards(of kind: String) async throws -> Set<Int> {
-        try await connection.run { database in
-            try Set(
-                database.rows("SELECT shard FROM holdfast_stopped WHERE kind = $1", kind).compactMap { $0["shard"] })
-        }
+    func run<Value: Sendable>(_ body: @escaping @Sendable (PostgreSQLDatabase) throws -> Value) async throws -> Value {
+        try await connection.run(body)
     }
 
     func transact(_ body: @escaping @Sendable (PostgreSQLDatabase) throws -> Void) async throws {
         try await connection.run { try $0.pipeline(body) }
-    }
-
-    func move(_ kind: String, from start: FeedPosition, to end: FeedPosition, in database: PostgreSQLDatabase) throws {
-        let moved = try database.rows(
-            """
-            UPDATE holdfast_positions SET position = $1 WHERE kind = $2 AND position = $3 AND (SELECT build FROM holdfast_model) = $4
-            RETURNING kind
-            """, "\(end)", kind, "\(start)", build)
-        guard moved.count == 1 else { throw ModelFault.overtaken }
-    }
-
-    func note(_ stops: [StoppedChange], of kind: String, in database: PostgreSQLDatabase) throws {
-        for change in stops {
-            let event = change.item.event
-            try database.execute(
-                """
-                INSERT INTO holdfast_stopped AS old (kind, shard, log_index, id, revision, error) VALUES ($1, $2, $3, $4, $5, $6)
-                ON CONFLICT (kind, shard) DO UPDATE SET
-                log_index = excluded.log_index, id = excluded.id, revision = excluded.revision, error = excluded.error,
-                skip = old.skip AND old.id = excluded.id AND old.revision = excluded.revision
-                """, kind, change.item.shard, Int64(clamping: event.place.index.rawValue),
-                String(decoding: event.entity, as: UTF8.self), Int64(clamping: event.revision),
-                change.error.replacing("\0", with: ""))
-        }
-    }
-
-    func forgetStops(of shards: [Int], _ kind: String, in database: PostgreSQLDatabase) throws {
-        for shard in shards {
-            try database.execute("DELETE FROM holdfast_stopped WHERE kind = $1 AND shard = $2", kind, shard)
-        }
-    }
-
-    func skippedChanges(of kind: String, in database: PostgreSQLDatabase) throws -> Set<SkippedChange> {
-        let rows = try database.rows("SELECT shard, id, revision FROM holdfast_stopped WHERE kind = $1 AND skip", kind)
-        return Set(
-            rows.compactMap { row in
-                guard let shard: Int = row["shard"], let id: String = row["id"], let revision: Int64 = row["revision"]
-                else { return nil }
-                return SkippedChange(shard: shard, id: id, revision: revision)
-            })
     }
 
     func begin(_ item: FeedItem, in database: PostgreSQLDatabase) { database.begin(item) }
@@ -146,7 +78,7 @@ extension SchemaStore: RowStore {
 
     func isInPlace() async throws -> Bool {
         do {
-            return try await connection.run { try $0.isFirst("SELECT build = $1 FROM holdfast_model", build) }
+            return try await connection.run { try $0.isTrue("SELECT build = $1 FROM holdfast_model", build) }
         } catch let error as PostgreSQLError
             where [PostgreSQLError.noSuchTable, PostgreSQLError.noSuchSchema].contains(error.code)
         {
@@ -154,16 +86,108 @@ extension SchemaStore: RowStore {
         }
     }
 
-    func isRebuildWanted() async throws -> Bool {
-        try await connection.run { try $0.isFirst("SELECT rebuild FROM holdfast_model") }
+    func close() { connection.close() }
+
+    // MARK: Replacing
+
+    /// Replaces this schema with the new one by renaming it. Copies the privileges on tables of the same names.
+    func replace(with other: SchemaStore) async throws -> Bool {
+        let (old, new) = (schema, other.schema)
+        do {
+            try await connection.run { database in
+                try database.transact { database in
+                    // While this waits for a reader, it blocks all later readers.
+                    try database.execute("SET LOCAL lock_timeout = '1s'")
+                    try Self.requireNoDependents(old, in: database)
+                    let grants = try Self.grants(on: old, alsoIn: new, in: database)
+                    try database.execute("DROP SCHEMA \(old.quoted) CASCADE")
+                    try database.execute("ALTER SCHEMA \(new.quoted) RENAME TO \(old.quoted)")
+                    for grant in grants { try database.execute(grant) }
+                }
+            }
+            return true
+        } catch let error as PostgreSQLError where error.code == PostgreSQLError.lockNotAvailable {
+            return false
+        }
     }
 
-    func close() { connection.close() }
+    /// Dropping the schema would also drop views and foreign keys in other schemas that depend on it.
+    /// - Throws: `ModelFault.needed` if there are any.
+    static func requireNoDependents(_ schema: String, in database: PostgreSQLDatabase) throws {
+        let others = try database.rows(
+            """
+            SELECT DISTINCT other.oid::regclass::text AS name FROM pg_class AS mine
+            JOIN pg_depend ON refclassid = 'pg_class'::regclass AND refobjid = mine.oid
+            LEFT JOIN pg_rewrite ON classid = 'pg_rewrite'::regclass AND pg_rewrite.oid = objid
+            LEFT JOIN pg_constraint ON classid = 'pg_constraint'::regclass AND pg_constraint.oid = objid
+            JOIN pg_class AS other ON other.oid IN (ev_class, conrelid)
+            JOIN pg_namespace ON pg_namespace.oid = mine.relnamespace
+            WHERE nspname = $1 AND other.relnamespace <> mine.relnamespace ORDER BY name
+            """, schema)
+        guard others.isEmpty else {
+            throw ModelFault.needed("the schema \(schema)", by: others.compactMap { $0["name"] })
+        }
+    }
+
+    /// Statements that copy the privileges from one schema to another, for tables of the same names.
+    private static func grants(
+        on schema: String, alsoIn new: String, in database: PostgreSQLDatabase
+    ) throws -> [String] {
+        let grantee = "CASE grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END"
+        let rows = try database.rows(
+            """
+            SELECT format('GRANT %s ON SCHEMA %I TO %s', privilege_type, nspname, \(grantee)) AS text
+            FROM pg_namespace, aclexplode(nspacl) WHERE nspname = $1 AND grantee <> nspowner
+            UNION ALL
+            SELECT format('GRANT %s ON %I.%I TO %s', privilege_type, $1::text, relname, \(grantee))
+            FROM pg_class AS old, aclexplode(relacl)
+            WHERE relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = $1) AND relkind IN ('r', 'p', 'v', 'm')
+            AND grantee <> relowner AND EXISTS (
+                SELECT FROM pg_class AS new JOIN pg_namespace ON pg_namespace.oid = new.relnamespace
+                WHERE nspname = $2 AND new.relname = old.relname)
+            """, schema, new)
+        return rows.compactMap { $0["text"] }
+    }
+}
+
+/// Connects a read model to its schema.
+struct SchemaHome: RowHome {
+    let address: String
+    let projection: PostgreSQLProjection
+
+    var place: RowPlace { RowPlace(schema: projection.name) }
+    private var newSchema: String { projection.name + "__rebuild" }
+
+    func open() async throws -> SchemaStore? {
+        try await SchemaStore.open(projection.name, at: address, for: projection, isExclusive: true)
+    }
+
+    func openAnew() async throws -> SchemaStore {
+        let connection = try await PostgreSQLConnection.open(address, schema: projection.name, isWriter: true)
+        defer { connection.close() }
+        // Checked before the rebuild, which may take long.
+        try await connection.run { try SchemaStore.requireNoDependents(projection.name, in: $0) }
+        try await dropNew(by: connection)
+        guard
+            let store = try await SchemaStore.open(newSchema, at: address, for: projection, isExclusive: false)
+        else { throw ModelFault.overtaken }
+        return store
+    }
+
+    func removeNew() async throws {
+        let connection = try await PostgreSQLConnection.open(address, schema: projection.name, isWriter: true)
+        defer { connection.close() }
+        try await dropNew(by: connection)
+    }
+
+    private func dropNew(by connection: PostgreSQLConnection) async throws {
+        try await connection.run { try $0.execute("DROP SCHEMA IF EXISTS \(newSchema.quoted) CASCADE") }
+    }
 }
 
 extension PostgreSQLDatabase {
     /// The first column of the first row as a Boolean; false if there is no row.
-    func isFirst(_ sql: String, _ value: (any PostgreSQLValue)? = nil) throws -> Bool {
+    func isTrue(_ sql: String, _ value: (any PostgreSQLValue)? = nil) throws -> Bool {
         let sql = "SELECT (\(sql)) AS answer"
         let row = try value == nil ? rows(sql).first : rows(sql, value).first
         return row?["answer"] ?? false

@@ -1,18 +1,11 @@
 internal import Foundation
-internal import GRDB
-internal import HoldfastNode
+package import GRDB
+package import HoldfastNode
 
 /// The SQLite file of a read model: the author's tables, and their position in each kind's feed.
-///
-/// | table | what it has |
-/// | --- | --- |
-/// | `holdfast_model` | one row: name and version of the projection, a number for this making of the rows, and whether they are to be rebuilt |
-/// | `holdfast_positions` | the position behind the last change that is in the rows, for each kind |
-/// | `holdfast_stopped` | the change that each shard waits at, if its `apply` has thrown |
-struct ModelFile: Sendable {
+struct ModelFile: SQLRowStore {
     let path: String
     let writer: DatabaseQueue
-    /// Identifies this build of the rows, so that nobody writes into a later one.
     let build: String
     /// The version of the projection that made the rows.
     let version: Int
@@ -38,12 +31,12 @@ struct ModelFile: Sendable {
                     guard try Int.fetchOne(database, sql: "SELECT count(*) FROM sqlite_schema") == 0 else {
                         throw ModelFault.foreign(path)
                     }
-                    try Self.make(projection, in: database)
+                    try database.createModelTables(
+                        name: projection.name, version: projection.version, build: UUID().uuidString)
+                    try projection.makeTables(database)
                 }
-                guard let row = try Row.fetchOne(database, sql: "SELECT build, version FROM holdfast_model") else {
-                    throw ModelFault.foreign(path)
-                }
-                made = (row["build"], row["version"])
+                guard let model = try database.model() else { throw ModelFault.foreign(path) }
+                made = model
                 return .commit
             }
             return made
@@ -51,36 +44,7 @@ struct ModelFile: Sendable {
         identity = FileIdentity(path)
     }
 
-    private static func make(_ projection: Projection, in database: Database) throws {
-        try database.execute(
-            sql: """
-                CREATE TABLE holdfast_model(name TEXT NOT NULL, version INTEGER NOT NULL, build TEXT NOT NULL, rebuild INTEGER NOT NULL DEFAULT 0);
-                CREATE TABLE holdfast_positions(kind TEXT PRIMARY KEY, position TEXT NOT NULL);
-                CREATE TABLE holdfast_stopped(
-                    kind TEXT, shard INTEGER, log_index INTEGER NOT NULL, id TEXT NOT NULL, revision INTEGER NOT NULL, error TEXT NOT NULL,
-                    skip INTEGER NOT NULL DEFAULT 0, PRIMARY KEY(kind, shard));
-                """)
-        try database.execute(
-            sql: "INSERT INTO holdfast_model(name, version, build) VALUES (?, ?, ?)",
-            arguments: [projection.name, projection.version, UUID().uuidString])
-        try projection.makeTables(database)
-    }
-
     func isInPlace() -> Bool { identity != nil && FileIdentity(path) == identity }
-
-    func isRebuildWanted() async throws -> Bool {
-        try await writer.read { try Bool.fetchOne($0, sql: "SELECT rebuild FROM holdfast_model") ?? false }
-    }
-
-    func position(of kind: String, from beginning: FeedPosition) async throws -> FeedPosition {
-        let text = try await writer.write { database in
-            try database.execute(
-                sql: "INSERT OR IGNORE INTO holdfast_positions VALUES (?, ?)", arguments: [kind, "\(beginning)"])
-            return try String.fetchOne(
-                database, sql: "SELECT position FROM holdfast_positions WHERE kind = ?", arguments: [kind])
-        }
-        return try FeedPosition(text ?? "")
-    }
 
     func replace(with other: ModelFile) async throws -> Bool {
         try await writer.writeWithoutTransaction { database in
@@ -95,6 +59,66 @@ struct ModelFile: Sendable {
     static func remove(_ path: String) {
         for suffix in ["", "-wal", "-shm"] { try? FileManager.default.removeItem(atPath: path + suffix) }
     }
+
+    var place: RowPlace { RowPlace(key: "path", name: path, removal: "delete \(path)") }
+
+    func run<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
+        try await writer.writeWithoutTransaction(body)
+    }
+
+    func transact(_ body: @escaping @Sendable (Database) throws -> Void) async throws {
+        try await writer.writeWithoutTransaction { database in
+            try database.inTransaction(.immediate) {
+                try body(database)
+                return .commit
+            }
+        }
+    }
+
+    func isMine(_ error: any Error) -> Bool {
+        if error is CancellationError { return true }
+        guard let error = error as? DatabaseError else { return false }
+        return switch error.resultCode {
+        case .SQLITE_PERM, .SQLITE_ABORT, .SQLITE_BUSY, .SQLITE_LOCKED, .SQLITE_NOMEM, .SQLITE_READONLY,
+            .SQLITE_INTERRUPT, .SQLITE_IOERR,
+            .SQLITE_CORRUPT, .SQLITE_FULL, .SQLITE_CANTOPEN, .SQLITE_PROTOCOL, .SQLITE_NOTADB:
+            true
+        default: false
+        }
+    }
+}
+
+extension Database: ModelTables {
+    package func textRows(_ sql: String, _ values: [String]) throws -> [[String: String]] {
+        try Row.fetchAll(cachedStatement(sql: sql), arguments: StatementArguments(values)).map { row in
+            Dictionary(uniqueKeysWithValues: row.map { ($0, String.fromDatabaseValue($1) ?? $1.description) })
+        }
+    }
+}
+
+/// The folder of an SQLite read model's file.
+struct ModelFolder: RowHome {
+    let path: String
+    let projection: Projection
+
+    var place: RowPlace { RowPlace(key: "path", name: path, removal: "delete \(path)") }
+    private var newPath: String { "\(path).rebuild" }
+
+    func open() throws -> ModelFile? {
+        let folder = (path as NSString).deletingLastPathComponent
+        do { try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true) } catch {
+            throw ModelFault.notMade(folder, error.localizedDescription)
+        }
+        guard let lock = try WriterLock.take("\(path).lock") else { return nil }
+        return try ModelFile(path, for: projection, lock: lock)
+    }
+
+    func openAnew() throws -> ModelFile {
+        removeNew()
+        return try ModelFile(newPath, for: projection)
+    }
+
+    func removeNew() { ModelFile.remove(newPath) }
 }
 
 /// Distinguishes a file from a later one with the same name.
@@ -107,5 +131,32 @@ struct FileIdentity: Equatable {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
         (device, number) = (UInt64(truncatingIfNeeded: status.st_dev), UInt64(truncatingIfNeeded: status.st_ino))
+    }
+}
+
+/// Ensures that one process writes a file, and the others wait. The kernel releases the lock with its process.
+///
+/// Correctness does not depend on it: a writer without the lock finds that the position has changed, and writes nothing
+/// twice.
+final class WriterLock: Sendable {
+    private let descriptor: Int32
+
+    private init(_ descriptor: Int32) { self.descriptor = descriptor }
+
+    deinit { close(descriptor) }
+
+    /// Takes the lock, and writes this process's id into its file, for operators.
+    /// - Returns: nil while another writer has it.
+    /// - Throws: if the file cannot be created.
+    static func take(_ path: String) throws -> WriterLock? {
+        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        guard descriptor >= 0 else { throw ModelFault.notMade(path, String(cString: strerror(errno))) }
+        let lock = WriterLock(descriptor)
+        // If the file system does not support locks, go on without.
+        if flock(descriptor, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK || errno == EINTR { return nil }
+        let name = "\(getpid())\n"
+        _ = ftruncate(descriptor, 0)
+        _ = pwrite(descriptor, name, name.utf8.count, 0)
+        return lock
     }
 }

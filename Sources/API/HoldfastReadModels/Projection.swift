@@ -51,6 +51,17 @@ public struct Projection: Sendable {
         return projection
     }
 
-    /// Why the projection is not valid; nil if it is.
-    var flaw: String? { RowSource.flaw(of: name, sources) }
+}
+
+extension ErasedID {
+    /// Deletes the rows in which `column` has the entity's id. Reads all ids in the table.
+    public func deleteRows(of table: String, where column: String = "id", in database: Database) throws {
+        let (table, column) = (table.quotedDatabaseIdentifier, column.quotedDatabaseIdentifier)
+        let ids = try String.fetchCursor(
+            database, sql: "SELECT DISTINCT \(column) FROM \(table) WHERE \(column) IS NOT NULL")
+        var found: String?
+        while found == nil, let id = try ids.next() { if matches(id) { found = id } }
+        guard let found else { return }
+        try database.execute(sql: "DELETE FROM \(table) WHERE \(column) = ?", arguments: [found])
+    }
 }

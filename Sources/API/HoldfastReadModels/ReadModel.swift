@@ -1,4 +1,3 @@
-internal import Foundation
 public import GRDB
 public import HoldfastEntities
 public import HoldfastNode
@@ -33,20 +32,16 @@ public final class ReadModel: Service {
         _ projection: Projection, in folder: String, of cluster: any ClusterAccess,
         logger: Logger = Logger(label: "holdfast.read-model")
     ) throws(Failure) {
-        if let flaw = projection.flaw { throw Failure(.malformed, flaw) }
+        if let flaw = RowSource.flaw(of: projection.name, projection.sources) { throw Failure(.malformed, flaw) }
         path = "\(folder)/\(projection.name).db"
         keeper = ModelKeeper(
             ModelFolder(path: path, projection: projection), name: projection.name, version: projection.version,
             sources: projection.sources, cluster: cluster, logger: logger)
     }
 
-    // MARK: Writing
-
     /// Keeps the rows up to date until the task is cancelled or its service group shuts down. Errors are logged and
     /// retried.
     public func run() async throws { try await keeper.run() }
-
-    // MARK: Reading
 
     /// Reads from the file, also while another process writes it.
     /// - Throws: `.unavailable` if there is no file yet; errors of SQLite and of `body`.
@@ -75,36 +70,70 @@ public final class ReadModel: Service {
     ///
     /// - Throws: `.timedOut`; `.malformed` for a receipt of a kind that the projection does not follow.
     public func wait<Reply>(for receipt: Receipt<Reply>, timeout: Duration = .seconds(10)) async throws {
-        try await keeper.wait(for: receipt, timeout: timeout) { kind in
-            try await read { database in
-                try String.fetchOne(
-                    database, sql: "SELECT position FROM holdfast_positions WHERE kind = ?", arguments: [kind])
-            }
-        }
+        try await keeper.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
     }
 }
 
-/// The folder of an SQLite read model's file.
-private struct ModelFolder: RowHome {
-    let path: String
-    let projection: Projection
+/// Read models that a program keeps up to date beside its nodes, and operates with `projection list`, `rebuild` and
+/// `skip`.
+///
+/// ```swift
+/// await HoldfastProgram(name: "bank", kinds: [BankAccount.self], readModels: ReadModels([balances], in: "models")).run()
+/// ```
+public struct ReadModels: ReadModelSet {
+    private let projections: [Projection]
+    private let folder: String
 
-    var place: RowPlace { RowPlace(key: "path", name: path, removal: "delete \(path)") }
-    private var newPath: String { "\(path).rebuild" }
+    /// The read models of `projections`, in one folder, which several nodes' processes may share.
+    public init(_ projections: [Projection], in folder: String) {
+        self.projections = projections
+        self.folder = folder
+    }
 
-    func open() throws -> ModelFile? {
-        let folder = (path as NSString).deletingLastPathComponent
-        do { try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true) } catch {
-            throw ModelFault.notMade(folder, error.localizedDescription)
+    /// One ``ReadModel`` for each.
+    public func services(beside node: Node) throws -> [any Service] {
+        try projections.map { try ReadModel($0, in: folder, of: node, logger: node.logger) }
+    }
+
+    private func path(_ name: String) -> String { "\(folder)/\(name).db" }
+
+    /// The state of each, from its file, whichever process writes it.
+    public func standings() async throws -> [ReadModelStanding] {
+        var states: [ReadModelStanding] = []
+        for projection in projections {
+            var state = ReadModelStanding(
+                name: projection.name, path: path(projection.name), kinds: projection.sources.map(\.kind))
+            if FileIdentity(state.path) != nil {
+                do { state = try await open(projection.name).read { [state] in try $0.complete(state) } } catch {
+                    state.problem = "\(error)"
+                }
+            }
+            states.append(state)
         }
-        guard let lock = try WriterLock.take("\(path).lock") else { return nil }
-        return try ModelFile(path, for: projection, lock: lock)
+        return states
     }
 
-    func openAnew() throws -> ModelFile {
-        removeNew()
-        return try ModelFile(newPath, for: projection)
+    /// Asks the process that writes a read model to rebuild its rows; the old ones stay until then.
+    public func rebuild(_ name: String) async throws {
+        try await open(name).write { try $0.requestRebuild() }
     }
 
-    func removeNew() { ModelFile.remove(newPath) }
+    /// Skips the changes at which the shards of a read model wait.
+    public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
+        try await open(name).write { try $0.skipStops() }
+    }
+
+    /// Opens a read model's file beside its writer, and leaves checkpoints to that.
+    private func open(_ name: String) throws -> DatabaseQueue {
+        try require(name, among: projections.map(\.name))
+        let path = path(name)
+        guard FileIdentity(path) != nil else {
+            throw Failure(
+                .unavailable, "there is no \(path) yet; a node of this program makes it", retryAfterMilliseconds: 1_000)
+        }
+        var configuration = Configuration()
+        configuration.busyMode = .timeout(5)
+        configuration.prepareDatabase { try $0.execute(sql: "PRAGMA wal_autocheckpoint = 0") }
+        return try DatabaseQueue(path: path, configuration: configuration)
+    }
 }

@@ -1,0 +1,162 @@
+internal import HoldfastEntities
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+/// A connection to a read model's own tables, whose SQL is the same for SQLite and PostgreSQL.
+///
+/// | table | content |
+/// | --- | --- |
+/// | `holdfast_model` | one row: the projection's name and version, the id of this build of the rows, and whether a rebuild is requested |
+/// | `holdfast_positions` | for each kind, the position after the last applied change |
+/// | `holdfast_stopped` | for each shard whose `apply` has thrown, the change at which it waits |
+package protocol ModelTables {
+    /// Runs one statement, and returns its rows as text by column name.
+    ///
+    /// `$1`, `$2`, … must first occur in this order, as SQLite numbers parameters by their first occurrence.
+    func textRows(_ sql: String, _ values: [String]) throws -> [[String: String]]
+}
+
+extension ModelTables {
+    @discardableResult
+    fileprivate func query(_ sql: String, _ values: any CustomStringConvertible...) throws -> [[String: String]] {
+        try textRows(sql, values.map(\.description))
+    }
+
+    package func createModelTables(name: String, version: Int, build: String) throws {
+        try query(
+            "CREATE TABLE holdfast_model(name text NOT NULL, version bigint NOT NULL, build text NOT NULL, rebuild boolean NOT NULL DEFAULT false)"
+        )
+        try query("CREATE TABLE holdfast_positions(kind text PRIMARY KEY, position text NOT NULL)")
+        try query(
+            """
+            CREATE TABLE holdfast_stopped(
+              kind text, shard int, log_index bigint NOT NULL, id text NOT NULL, revision bigint NOT NULL, error text NOT NULL,
+              skip boolean NOT NULL DEFAULT false, PRIMARY KEY(kind, shard))
+            """)
+        try query("INSERT INTO holdfast_model(name, version, build) VALUES ($1, $2, $3)", name, version, build)
+    }
+
+    /// The row of `holdfast_model`; nil if there is none.
+    package func model() throws -> (build: String, version: Int)? {
+        guard let row = try query("SELECT build, version FROM holdfast_model").first else { return nil }
+        return (row.text("build"), row.number("version"))
+    }
+
+    package func position(of kind: String) throws -> String? {
+        try query("SELECT position FROM holdfast_positions WHERE kind = $1", kind).first?["position"]
+    }
+
+    package func requestRebuild() throws { try query("UPDATE holdfast_model SET rebuild = true") }
+
+    fileprivate func isRebuildWanted() throws -> Bool {
+        try !query("SELECT 1 FROM holdfast_model WHERE rebuild").isEmpty
+    }
+
+    /// Lets the shards skip the changes at which they wait, and returns those.
+    package func skipStops() throws -> [ReadModelStanding.Stop] {
+        let stops = try stops()
+        try query("UPDATE holdfast_stopped SET skip = true")
+        return stops
+    }
+
+    private func stops() throws -> [ReadModelStanding.Stop] {
+        try query("SELECT kind, id, revision, error FROM holdfast_stopped WHERE NOT skip ORDER BY kind, shard").map {
+            ReadModelStanding.Stop(
+                kind: $0.text("kind"), id: $0.text("id"), revision: $0.number("revision"), error: $0.text("error"))
+        }
+    }
+
+    /// Adds what the tables say to the state of a read model without rows.
+    package func complete(_ empty: ReadModelStanding) throws -> ReadModelStanding {
+        var state = empty
+        state.version = try model()?.version
+        state.isRebuilding = try isRebuildWanted()
+        for row in try query("SELECT kind, position FROM holdfast_positions") {
+            state.positions[row.text("kind")] = try FeedPosition(row.text("position"))
+        }
+        state.stops = try stops()
+        return state
+    }
+}
+
+/// A store that keeps positions and stopped changes in `ModelTables`.
+package protocol SQLRowStore: RowStore where Database: ModelTables {
+    /// Identifies one build of the rows. A process only writes to the build that it opened.
+    var build: String { get }
+    /// Runs `body` on the writing connection, outside of a transaction.
+    func run<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value
+}
+
+extension SQLRowStore {
+    package func position(of kind: String, from beginning: FeedPosition) async throws -> FeedPosition {
+        try await run { database in
+            try database.query("INSERT INTO holdfast_positions VALUES ($1, $2) ON CONFLICT DO NOTHING", kind, beginning)
+            return try FeedPosition(database.position(of: kind) ?? "")
+        }
+    }
+
+    package func stoppedShards(of kind: String) async throws -> Set<Int> {
+        let rows = try await run { try $0.query("SELECT shard FROM holdfast_stopped WHERE kind = $1", kind) }
+        return Set(rows.map { $0.number("shard") })
+    }
+
+    package func move(_ kind: String, from start: FeedPosition, to end: FeedPosition, in database: Database) throws {
+        let moved = try database.query(
+            """
+            UPDATE holdfast_positions SET position = $1
+            WHERE kind = $2 AND position = $3 AND (SELECT build FROM holdfast_model) = $4 RETURNING kind
+            """, end, kind, start, build)
+        guard moved.count == 1 else { throw ModelFault.overtaken }
+    }
+
+    package func note(_ stops: [StoppedChange], of kind: String, in database: Database) throws {
+        for change in stops {
+            let event = change.item.event
+            try database.query(
+                """
+                INSERT INTO holdfast_stopped AS old (kind, shard, log_index, id, revision, error) VALUES ($1, $2, $3, $4, $5, $6)
+                ON CONFLICT (kind, shard) DO UPDATE SET
+                  log_index = excluded.log_index, id = excluded.id, revision = excluded.revision, error = excluded.error,
+                  skip = old.skip AND old.id = excluded.id AND old.revision = excluded.revision
+                """, kind, change.item.shard, Int64(clamping: event.place.index.rawValue),
+                String(decoding: event.entity, as: UTF8.self), Int64(clamping: event.revision),
+                change.error.replacing("\0", with: ""))
+        }
+    }
+
+    package func forgetStops(of shards: [Int], _ kind: String, in database: Database) throws {
+        for shard in shards {
+            try database.query("DELETE FROM holdfast_stopped WHERE kind = $1 AND shard = $2", kind, shard)
+        }
+    }
+
+    package func skippedChanges(of kind: String, in database: Database) throws -> Set<SkippedChange> {
+        let rows = try database.query("SELECT shard, id, revision FROM holdfast_stopped WHERE kind = $1 AND skip", kind)
+        return Set(
+            rows.map { SkippedChange(shard: $0.number("shard"), id: $0.text("id"), revision: $0.number("revision")) })
+    }
+
+    package func isRebuildWanted() async throws -> Bool { try await run { try $0.isRebuildWanted() } }
+}
+
+extension ReadModelStanding {
+    /// The state of a read model without rows.
+    package init(name: String, path: String, kinds: [String]) {
+        self.init(name: name, path: path, version: nil, positions: [:], stops: [], isRebuilding: false)
+        for kind in kinds { positions[kind] = .some(nil) }
+    }
+}
+
+extension ReadModelSet {
+    /// - Throws: `.malformed` if there is no such read model.
+    package func require(_ name: String, among names: [String]) throws {
+        if names.contains(name) { return }
+        throw Failure(.malformed, "there is no read model “\(name)”; there are: \(names.joined(separator: ", "))")
+    }
+}
+
+/// The columns of these tables are never NULL.
+extension [String: String] {
+    fileprivate func text(_ column: String) -> String { self[column] ?? "" }
+    fileprivate func number<Number: FixedWidthInteger>(_ column: String) -> Number { Number(text(column)) ?? 0 }
+}
