@@ -4,13 +4,8 @@ import HoldfastRaft
 /// Thousands of random steps on one cluster, all from one seed, followed by a time without faults in which it must
 /// recover.
 struct RandomRun {
-    /// The faults of a run.
+    /// What happens besides lost, doubled and reordered messages, crashes and partitions.
     struct Faults {
-        var loses = true
-        var doubles = true
-        var reorders = true
-        var crashes = true
-        var partitions = true
         var changesMembers = false
         var trims = false
     }
@@ -75,9 +70,9 @@ struct RandomRun {
         case 820..<855: propose()
         case 855..<880: read()
         case 880..<930: answer()
-        case 930..<936: if faults.crashes, !isCalm { crash() }
+        case 930..<936: if !isCalm { crash() }
         case 936..<946: restart()
-        case 946..<950: if faults.partitions, !isCalm { cut() }
+        case 946..<950: if !isCalm { cut() }
         case 950..<954: cuts.removeAll()
         case 954..<957: transfer()
         case 957..<960: hint()
@@ -93,14 +88,14 @@ struct RandomRun {
 
     private mutating func deliver() {
         guard !cluster.network.isEmpty else { return }
-        let position = faults.reorders && chance(30) ? Int.random(in: 0..<cluster.network.count, using: &random) : 0
+        let position = chance(30) ? Int.random(in: 0..<cluster.network.count, using: &random) : 0
         let packet = cluster.network.remove(at: position)
         if position > 0 { note("reordered") }
-        if cuts.contains(where: { $0 == packet.from && $1 == packet.to }) || faults.loses && !isCalm && chance(3) {
+        if cuts.contains(where: { $0 == packet.from && $1 == packet.to }) || !isCalm && chance(3) {
             note("lost")
             return
         }
-        if faults.doubles, chance(4) {
+        if chance(4) {
             cluster.network.append(packet)
             note("doubled")
         }

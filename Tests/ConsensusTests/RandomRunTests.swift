@@ -1,8 +1,17 @@
+import Foundation
 import HoldfastPrimitives
 import Testing
 
-/// A longer search: `HOLDFAST_TEST_SEEDS=20000 swift test -c release --filter RandomRunTests`.
-@Suite("Random runs") struct RandomRunTests {
+private let environment = ProcessInfo.processInfo.environment
+
+/// Raft alone, with its invariants checked after every step. Part of the long run, as the simulator covers most of it.
+///
+/// For more seeds: `HOLDFAST_LONG=1 HOLDFAST_TEST_SEEDS=20000 swift test -c release --filter RandomRunTests`.
+/// `HOLDFAST_VERBOSE` prints how often each fault occurred.
+@Suite("Random runs", .enabled(if: environment["HOLDFAST_LONG"] == "1", "needs HOLDFAST_LONG=1"))
+struct RandomRunTests {
+    private let seedCount = UInt64(environment["HOLDFAST_TEST_SEEDS"] ?? "") ?? 40
+
     private func run(
         _ voters: [UInt32], others: [UInt32] = [], faults: RandomRun.Faults, steps: Int = 3_000, mustProvoke: [String]
     ) {
@@ -15,7 +24,7 @@ import Testing
             if !run.violations.isEmpty { break }
         }
         for what in mustProvoke { #expect(counts[what, default: 0] > 0, "never provoked: \(what)") }
-        if isVerbose { print(counts.sorted { $0.key < $1.key }) }
+        if environment["HOLDFAST_VERBOSE"] != nil { print(counts.sorted { $0.key < $1.key }) }
     }
 
     @Test("Three nodes under every fault") func three() {

@@ -11,7 +11,8 @@ import Testing
 /// silent-corruption).
 @Suite struct FlippedBitTests {
     /// Flips per file; `HOLDFAST_BIT_FLIPS` in the environment for more.
-    static let flips = ProcessInfo.processInfo.environment["HOLDFAST_BIT_FLIPS"].flatMap { Int($0) } ?? 300
+    static let flips =
+        ProcessInfo.processInfo.environment["HOLDFAST_BIT_FLIPS"].flatMap { Int($0) } ?? (isLongRun ? 300 : 60)
 
     /// Writes a journal as `kill -9` leaves it, with the newest entries in the WAL.
     private func prepare(_ folder: Folder) throws -> FaultyDisk {

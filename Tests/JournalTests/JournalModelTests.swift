@@ -7,7 +7,7 @@ import Testing
 
 /// Compares a journal with a model in memory, under random batches, restarts, kills and reads.
 @Suite struct JournalModelTests {
-    @Test(arguments: 1...10)
+    @Test(arguments: 1...(isLongRun ? 10 : 2))
     func `the file agrees with the model whatever comes`(seed: UInt64) throws {
         var run = ModelRun(seed: seed)
         try run.start()

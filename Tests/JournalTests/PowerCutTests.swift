@@ -8,8 +8,8 @@ import Testing
 /// Cuts the power at any call: writes that were not synced are lost, torn or reordered (hazard durable-first).
 @Suite struct PowerCutTests {
     /// The number of power cuts; `HOLDFAST_POWER_CUTS=10000` in the environment for a long run.
-    static let cuts = ProcessInfo.processInfo.environment["HOLDFAST_POWER_CUTS"].flatMap { Int($0) } ?? 1_200
-    static let runs = 8
+    static let cuts = ProcessInfo.processInfo.environment["HOLDFAST_POWER_CUTS"].flatMap { Int($0) } ?? 150 * runs
+    static let runs = isLongRun ? 8 : 2
 
     @Test(arguments: 1...runs)
     func `what was acknowledged survives power cuts, kills and failed syncs, one after the other`(run: Int) throws {

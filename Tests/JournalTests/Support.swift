@@ -8,6 +8,9 @@ import Testing
 
 @testable import HoldfastJournal
 
+/// Whether seeded tests run with their full counts.
+let isLongRun = ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1"
+
 /// A folder that is deleted after the test.
 final class Folder {
     let path: String
