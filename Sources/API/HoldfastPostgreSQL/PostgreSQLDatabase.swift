@@ -1,4 +1,4 @@
-package import HoldfastNode
+internal import HoldfastNode
 internal import HoldfastProtocol
 
 /// A connection inside a transaction, with which a projection writes its rows.

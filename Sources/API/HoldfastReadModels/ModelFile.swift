@@ -1,6 +1,6 @@
 internal import Foundation
 package import GRDB
-package import HoldfastNode
+internal import HoldfastNode
 
 /// The SQLite file of a read model: the author's tables, and their position in each kind's feed.
 struct ModelFile: SQLRowStore {

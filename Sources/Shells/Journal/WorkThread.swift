@@ -1,3 +1,6 @@
+// SQLite's header declares `timespec` too, and the compiler may attribute it to either module.
+import CHoldfastSQLite
+
 #if canImport(Darwin)
     import Darwin
 #elseif canImport(Musl)

@@ -1,4 +1,4 @@
-internal import HoldfastPrimitives
+public import HoldfastPrimitives
 
 /// Elections: PreVote (thesis §9.6), then the vote itself.
 extension RaftGroup {

@@ -1,5 +1,5 @@
 import CHoldfastSQLite
-public import HoldfastPrimitives
+import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
 

@@ -25,327 +25,7 @@ extension JournalReader {
                 let reader = try JournalReader(path: path, index: nil, options: options)
                 defer { reader.close() }
                 return try reader.structureProblems()
-
-                /// Problems that the journal's own checksums do not cover: in SQLite's pages, and in the definitions of the views.
-                private func structureProblems() throws(JournalError) -> [String] {
-                    var problems: [String] = []
-                    let row = try connection.prepare("PRAGMA quick_check(\(Verification.problemsMax))")
-                    while try row.step() {
-                        let line = row.text(0)
-                        if line != "ok" { problems.append("SQLite: \(line)") }
-                    }
-                    return problems + (try JournalSchema.viewProblems(connection))
-                }
             }
-
-            /// The result of verifying a journal.
-            public struct Verification: Hashable, Sendable {
-                public var entries: Int64 = 0
-                public var groups = 0
-                public var entities: Int64 = 0
-                public var sessions: Int64 = 0
-                public var keys: Int64 = 0
-                /// Entity states that equal the ones rebuilt from their events.
-                public var replayed: Int64 = 0
-                /// How this program's code handles the data, by kind.
-                public var reviews: [KindReview] = []
-                /// One line per problem, at most `problemsMax`; empty for an intact journal.
-                public var problems: [String] = []
-                /// Whether there were more problems than `problems` lists.
-                public var isCut = false
-
-                public static let problemsMax = 100
-                public var isSound: Bool { problems.isEmpty }
-
-                mutating func note(_ problem: String) {
-                    if problems.count < Self.problemsMax { problems.append(problem) } else { isCut = true }
-                }
-
-                mutating func note(_ error: JournalError) { note(error.message) }
-            }
-
-            /// Reads a whole journal: recomputes every checksum, follows every group's chain from its first entry to its last, and
-            /// compares the index of positions with the rows.
-            ///
-            /// Uses one read transaction, so it ignores what a node writes meanwhile. Other threads rebuild the states from the
-            /// rows that this one reads.
-            final class Verifier {
-                private let reader: JournalReader
-                /// Nil if only the checksums of states are checked.
-                private let replay: ParallelReplay?
-                /// The most entities to replay at once, as they are kept in memory. For more, the journal is read again.
-                private let entitiesMax: Int64
-                private var found = Verification()
-                private let progress: (Int64) -> Void
-
-                /// The position in one replica's checksum chain.
-                private final class Chain {
-                    let name: String
-                    /// False for the directory, which has no entities.
-                    let isReplayed: Bool
-                    let first: LogIndex
-                    let base: LogPoint
-                    let commit: LogIndex
-                    /// The last entry read; at first the position before the log.
-                    var last: LogPoint
-                    /// Set after damage, so that one problem is reported once.
-                    var isBroken = false
-
-                    init(_ group: StoredGroup, base: LogPoint) {
-                        name = group.name
-                        isReplayed = !group.descriptor.kind.isEmpty
-                        first = group.first
-                        last = group.beforeFirst
-                        commit = group.commit
-                        self.base = base
-                    }
-                }
-
-                private var chains: [Int64: Chain] = [:]
-                private var order: [Int64] = []
-                private var scratch: [UInt8] = []
-
-                init(
-                    _ reader: JournalReader, replaying kinds: [KindRuntime]? = nil, entitiesMax: Int64 = 1_000_000,
-                    progress: @escaping (Int64) -> Void
-                ) {
-                    self.reader = reader
-                    self.entitiesMax = entitiesMax
-                    self.progress = progress
-                    replay = kinds.map { ParallelReplay($0) }
-                }
-
-                /// - Throws: only if the file is unreadable; problems in it are part of the result.
-                func run() throws(JournalError) -> Verification {
-                    try reader.reading { () throws(JournalError) in
-                        try readFile()
-                        try readGroups()
-                        let entities =
-                            replay == nil ? 0 : try reader.connection.integer("SELECT count(*) FROM entities") ?? 0
-                        let parts = UInt32(clamping: entities / entitiesMax + 1)
-                        let part = Part(number: 0, count: parts)
-                        try readJournal(part)
-                        checkEnds()
-                        try checkState(part)
-                        for number in 1..<max(1, parts) { try replayMore(Part(number: number, count: parts)) }
-                    }
-                    if let replay {
-                        let result = replay.result()
-                        found.replayed = result.replayed
-                        found.reviews = result.reviews.values.sorted { $0.kind < $1.kind }
-                        for problem in result.problems { found.note(problem) }
-                    }
-                    return found
-                }
-
-                /// The entities that are replayed in one pass.
-                private struct Part {
-                    var number: UInt32
-                    var count: UInt32
-
-                    func has(_ entity: UnsafeRawBufferPointer) -> Bool {
-                        count == 1 || JournalRow.entityHash(entity) % count == number
-                    }
-                }
-
-                /// Checks the rows that belong to no group. Older versions have fewer of them.
-                private func readFile() throws(JournalError) {
-                    guard reader.statements.version >= 3 else { return }
-                    do throws(JournalError) {
-                        let count = try FileRow.read(reader.connection).identity.starts.count
-                        _ = try StartRow.history(reader.connection, count: count)
-                    } catch {
-                        found.note(error)
-                    }
-                    let row = try reader.connection.prepare(PeerRow.select)
-                    while try row.step() {
-                        do throws(JournalError) { _ = try PeerRow.read(row, path: reader.path) } catch {
-                            found.note(error)
-                        }
-                    }
-                }
-
-                private func readGroups() throws(JournalError) {
-                    let row = reader.statements.groups
-                    while try row.step() {
-                        let group: StoredGroup
-                        do throws(JournalError) {
-                            group = try GroupRow.read(row, path: reader.path)
-                        } catch {
-                            found.note(error)
-                            continue
-                        }
-                        guard let replica = group.replica else { continue }
-                        found.groups += 1
-                        do throws(JournalError) {
-                            let base = LogPoint(try reader.checkpointRow(replica).point)
-                            order.append(replica)
-                            let chain = Chain(group, base: base)
-                            chains[replica] = chain
-                            if chain.isReplayed { replay?.add(replica, group, base: base.index) }
-                        } catch {
-                            found.note(error)
-                        }
-                    }
-                }
-
-                private func readJournal(_ part: Part) throws(JournalError) {
-                    let flushed = try FileRow.read(reader.connection).flushedThrough
-                    var segments = try SegmentWalk(reader.connection)
-                    // A retired replica has no chain: its rows are ignored until they are deleted.
-                    typealias Checks = (chain: Chain?, cursor: SegmentWalk.Cursor)
-                    var checksByReplica: [Int64: Checks] = [:]
-                    var entries: Int64 = 0
-                    let row = try reader.connection.prepare(
-                        "SELECT \(try JournalRow.columns(reader.connection)), position FROM journal ORDER BY position")
-                    while try row.step() {
-                        entries += 1
-                        if entries % 65_536 == 0 { progress(entries) }
-                        let (head, position) = (JournalRow.Head(row), row.integer(JournalRow.columnCount))
-                        let checks: Checks
-                        if let known = checksByReplica[head.replica] {
-                            checks = known
-                        } else {
-                            checks = (chains[head.replica], try segments.cursor(of: head.replica) { found.note($0) })
-                            checksByReplica[head.replica] = checks
-                        }
-                        if position <= flushed {
-                            try segments.pass(row, head.index, checks.cursor, position) { found.note($0) }
-                        }
-                        guard let chain = checks.chain, head.index >= chain.first else { continue }
-                        follow(row, head, chain, position)
-                        if head.type == .record, chain.isReplayed, head.index <= max(chain.base.index, chain.commit),
-                            let replay
-                        {
-                            passEvents(row, head.replica, head.index, to: replay, part)
-                        }
-                    }
-                    try segments.end { found.note($0) }
-                    found.entries = entries
-                    progress(entries)
-                }
-
-                /// Passes a command's events to the replay.
-                private func passEvents(
-                    _ row: Statement, _ replica: Int64, _ index: LogIndex, to replay: ParallelReplay, _ part: Part
-                ) {
-                    // Their numbers in `JournalRow.columns`.
-                    let (events, entity, first, version): (Int32, Int32, Int32, Int32) = (5, 6, 7, 17)
-                    let isErased = row.isBlob(events) && BlankRecord(row.bytes(events)) != nil
-                    if isErased { return replay.noteErased(replica) }
-                    if row.isBlob(events) { return replay.takeOpaque(replica, index) }
-                    let name = row.borrowed(entity)
-                    guard !name.isEmpty, part.has(name) else { return }
-                    replay.take(
-                        replica, index, from: row.unsigned(first),
-                        version: row.isNull(version) ? 1 : UInt32(truncatingIfNeeded: row.integer(version)),
-                        entity: name,
-                        events: row.borrowed(events))
-                }
-
-                /// Replays another part of the entities, if there are too many for one pass.
-                private func replayMore(_ part: Part) throws(JournalError) {
-                    guard let replay else { return }
-                    let row = try reader.connection.prepare(
-                        "SELECT \(try JournalRow.columns(reader.connection)) FROM journal WHERE type = \(Self.record) ORDER BY position"
-                    )
-                    while try row.step() {
-                        let (replica, index) = (row.integer(0), LogIndex(row.unsigned(1)))
-                        guard let chain = chains[replica], chain.isReplayed, index >= chain.first,
-                            index <= max(chain.base.index, chain.commit)
-                        else { continue }
-                        passEvents(row, replica, index, to: replay, part)
-                    }
-                    for replica in order {
-                        _ = try count(StateRows.entityColumns(reader.connection), "entities", replica) {
-                            row throws(JournalError) in
-                            // `checkState` has already reported unreadable rows.
-                            guard part.has(row.borrowed(0)),
-                                let entity = try? StateRows.entity(row, replica, path: reader.path)
-                            else { return }
-                            replay.take(entity, of: replica)
-                        }
-                        replay.endRows(of: replica)
-                    }
-                }
-
-                private static let record = Int64(EntryType.record.rawValue)
-
-                private func follow(_ row: Statement, _ head: JournalRow.Head, _ chain: Chain, _ position: Int64) {
-                    // A function, as formatting the text for every row would be slow.
-                    func note(_ problem: String) {
-                        found.note("row \(position), entry \(head.index) of \(chain.name): \(problem)")
-                    }
-                    let previous = chain.last
-                    guard let checksum = JournalRow.checksum(row, head, after: previous.checksum, &scratch) else {
-                        note("its columns hold no entry")
-                        chain.isBroken = true
-                        return
-                    }
-                    let point = LogPoint(index: head.index, term: head.term, checksum: head.checksum)
-                    if !chain.isBroken {
-                        if point.index != previous.index.next {
-                            note("entry \(previous.index.next) should be there")
-                            chain.isBroken = true
-                        } else if checksum != point.checksum {
-                            note("its checksum is wrong")
-                            chain.isBroken = true
-                        } else if point.term < previous.term {
-                            note("its term \(point.term) is older than \(previous.term) before it")
-                        }
-                    }
-                    if point.index == chain.base.index, point != chain.base {
-                        note("it is not the entry that the checkpoint names")
-                    }
-                    chain.last = point
-                }
-
-                private func checkEnds() {
-                    for replica in order {
-                        guard let chain = chains[replica], !chain.isBroken else { continue }
-                        let end = chain.last.index
-                        if end < max(chain.base.index, chain.commit) {
-                            found.note(
-                                "\(chain.name) ends at entry \(end); its checkpoint is at \(chain.base.index), its commit index \(chain.commit)"
-                            )
-                        }
-                    }
-                }
-
-                private func checkState(_ part: Part) throws(JournalError) {
-                    for replica in order {
-                        found.entities += try count(StateRows.entityColumns(reader.connection), "entities", replica) {
-                            row throws(JournalError) in
-                            let entity = try StateRows.entity(row, replica, path: reader.path)
-                            if let replay, part.has(row.borrowed(0)) { replay.take(entity, of: replica) }
-                        }
-                        replay?.endRows(of: replica)
-                        found.sessions += try count(StateRows.sessionColumns, "sessions", replica) {
-                            row throws(JournalError) in
-                            _ = try StateRows.session(row, path: reader.path)
-                        }
-                        found.keys += try count(StateRows.keyColumns, "request_keys", replica) {
-                            row throws(JournalError) in
-                            _ = try StateRows.key(row, replica, path: reader.path)
-                        }
-                    }
-                }
-
-                private func count(
-                    _ columns: String, _ table: String, _ replica: Int64,
-                    _ check: (Statement) throws(JournalError) -> Void
-                ) throws(JournalError) -> Int64 {
-                    var count: Int64 = 0
-                    let row = try reader.connection.prepare(
-                        "SELECT \(columns) FROM \(table) WHERE replica = \(replica)")
-                    while try row.step() {
-                        count += 1
-                        do throws(JournalError) { try check(row) } catch { found.note(error) }
-                    }
-                    return count
-                }
-            }
-
             structure.withLock { $0 = result }
         }
         var found = try Verifier(self, replaying: kinds, progress: progress).run()
@@ -354,6 +34,317 @@ extension JournalReader {
         let note = FolderLock.note(in: LocalFileSystem.parent(of: path))
         if let problem = WALNote.problem(wal: path + "-wal", note, options.files) { found.note(problem) }
         return found
+    }
+
+    /// Problems that the journal's own checksums do not cover: in SQLite's pages, and in the definitions of the views.
+    private func structureProblems() throws(JournalError) -> [String] {
+        var problems: [String] = []
+        let row = try connection.prepare("PRAGMA quick_check(\(Verification.problemsMax))")
+        while try row.step() {
+            let line = row.text(0)
+            if line != "ok" { problems.append("SQLite: \(line)") }
+        }
+        return problems + (try JournalSchema.viewProblems(connection))
+    }
+}
+
+/// The result of verifying a journal.
+public struct Verification: Hashable, Sendable {
+    public var entries: Int64 = 0
+    public var groups = 0
+    public var entities: Int64 = 0
+    public var sessions: Int64 = 0
+    public var keys: Int64 = 0
+    /// Entity states that equal the ones rebuilt from their events.
+    public var replayed: Int64 = 0
+    /// How this program's code handles the data, by kind.
+    public var reviews: [KindReview] = []
+    /// One line per problem, at most `problemsMax`; empty for an intact journal.
+    public var problems: [String] = []
+    /// Whether there were more problems than `problems` lists.
+    public var isCut = false
+
+    public static let problemsMax = 100
+    public var isSound: Bool { problems.isEmpty }
+
+    mutating func note(_ problem: String) {
+        if problems.count < Self.problemsMax { problems.append(problem) } else { isCut = true }
+    }
+
+    mutating func note(_ error: JournalError) { note(error.message) }
+}
+
+/// Reads a whole journal: recomputes every checksum, follows every group's chain from its first entry to its last, and
+/// compares the index of positions with the rows.
+///
+/// Uses one read transaction, so it ignores what a node writes meanwhile. Other threads rebuild the states from the
+/// rows that this one reads.
+final class Verifier {
+    private let reader: JournalReader
+    /// Nil if only the checksums of states are checked.
+    private let replay: ParallelReplay?
+    /// The most entities to replay at once, as they are kept in memory. For more, the journal is read again.
+    private let entitiesMax: Int64
+    private var found = Verification()
+    private let progress: (Int64) -> Void
+
+    /// The position in one replica's checksum chain.
+    private final class Chain {
+        let name: String
+        /// False for the directory, which has no entities.
+        let isReplayed: Bool
+        let first: LogIndex
+        let base: LogPoint
+        let commit: LogIndex
+        /// The last entry read; at first the position before the log.
+        var last: LogPoint
+        /// Set after damage, so that one problem is reported once.
+        var isBroken = false
+
+        init(_ group: StoredGroup, base: LogPoint) {
+            name = group.name
+            isReplayed = !group.descriptor.kind.isEmpty
+            first = group.first
+            last = group.beforeFirst
+            commit = group.commit
+            self.base = base
+        }
+    }
+
+    private var chains: [Int64: Chain] = [:]
+    private var order: [Int64] = []
+    private var scratch: [UInt8] = []
+
+    init(
+        _ reader: JournalReader, replaying kinds: [KindRuntime]? = nil, entitiesMax: Int64 = 1_000_000,
+        progress: @escaping (Int64) -> Void
+    ) {
+        self.reader = reader
+        self.entitiesMax = entitiesMax
+        self.progress = progress
+        replay = kinds.map { ParallelReplay($0) }
+    }
+
+    /// - Throws: only if the file is unreadable; problems in it are part of the result.
+    func run() throws(JournalError) -> Verification {
+        try reader.reading { () throws(JournalError) in
+            try readFile()
+            try readGroups()
+            let entities = replay == nil ? 0 : try reader.connection.integer("SELECT count(*) FROM entities") ?? 0
+            let parts = UInt32(clamping: entities / entitiesMax + 1)
+            let part = Part(number: 0, count: parts)
+            try readJournal(part)
+            checkEnds()
+            try checkState(part)
+            for number in 1..<max(1, parts) { try replayMore(Part(number: number, count: parts)) }
+        }
+        if let replay {
+            let result = replay.result()
+            found.replayed = result.replayed
+            found.reviews = result.reviews.values.sorted { $0.kind < $1.kind }
+            for problem in result.problems { found.note(problem) }
+        }
+        return found
+    }
+
+    /// The entities that are replayed in one pass.
+    private struct Part {
+        var number: UInt32
+        var count: UInt32
+
+        func has(_ entity: UnsafeRawBufferPointer) -> Bool {
+            count == 1 || JournalRow.entityHash(entity) % count == number
+        }
+    }
+
+    /// Checks the rows that belong to no group. Older versions have fewer of them.
+    private func readFile() throws(JournalError) {
+        guard reader.statements.version >= 3 else { return }
+        do throws(JournalError) {
+            let count = try FileRow.read(reader.connection).identity.starts.count
+            _ = try StartRow.history(reader.connection, count: count)
+        } catch {
+            found.note(error)
+        }
+        let row = try reader.connection.prepare(PeerRow.select)
+        while try row.step() {
+            do throws(JournalError) { _ = try PeerRow.read(row, path: reader.path) } catch { found.note(error) }
+        }
+    }
+
+    private func readGroups() throws(JournalError) {
+        let row = reader.statements.groups
+        while try row.step() {
+            let group: StoredGroup
+            do throws(JournalError) {
+                group = try GroupRow.read(row, path: reader.path)
+            } catch {
+                found.note(error)
+                continue
+            }
+            guard let replica = group.replica else { continue }
+            found.groups += 1
+            do throws(JournalError) {
+                let base = LogPoint(try reader.checkpointRow(replica).point)
+                order.append(replica)
+                let chain = Chain(group, base: base)
+                chains[replica] = chain
+                if chain.isReplayed { replay?.add(replica, group, base: base.index) }
+            } catch {
+                found.note(error)
+            }
+        }
+    }
+
+    private func readJournal(_ part: Part) throws(JournalError) {
+        let flushed = try FileRow.read(reader.connection).flushedThrough
+        var segments = try SegmentWalk(reader.connection)
+        // A retired replica has no chain: its rows are ignored until they are deleted.
+        typealias Checks = (chain: Chain?, cursor: SegmentWalk.Cursor)
+        var checksByReplica: [Int64: Checks] = [:]
+        var entries: Int64 = 0
+        let row = try reader.connection.prepare(
+            "SELECT \(try JournalRow.columns(reader.connection)), position FROM journal ORDER BY position")
+        while try row.step() {
+            entries += 1
+            if entries % 65_536 == 0 { progress(entries) }
+            let (head, position) = (JournalRow.Head(row), row.integer(JournalRow.columnCount))
+            let checks: Checks
+            if let known = checksByReplica[head.replica] {
+                checks = known
+            } else {
+                checks = (chains[head.replica], try segments.cursor(of: head.replica) { found.note($0) })
+                checksByReplica[head.replica] = checks
+            }
+            if position <= flushed {
+                try segments.pass(row, head.index, checks.cursor, position) { found.note($0) }
+            }
+            guard let chain = checks.chain, head.index >= chain.first else { continue }
+            follow(row, head, chain, position)
+            if head.type == .record, chain.isReplayed, head.index <= max(chain.base.index, chain.commit),
+                let replay
+            {
+                passEvents(row, head.replica, head.index, to: replay, part)
+            }
+        }
+        try segments.end { found.note($0) }
+        found.entries = entries
+        progress(entries)
+    }
+
+    /// Passes a command's events to the replay.
+    private func passEvents(
+        _ row: Statement, _ replica: Int64, _ index: LogIndex, to replay: ParallelReplay, _ part: Part
+    ) {
+        // Their numbers in `JournalRow.columns`.
+        let (events, entity, first, version): (Int32, Int32, Int32, Int32) = (5, 6, 7, 17)
+        let isErased = row.isBlob(events) && BlankRecord(row.bytes(events)) != nil
+        if isErased { return replay.noteErased(replica) }
+        if row.isBlob(events) { return replay.takeOpaque(replica, index) }
+        let name = row.borrowed(entity)
+        guard !name.isEmpty, part.has(name) else { return }
+        replay.take(
+            replica, index, from: row.unsigned(first),
+            version: row.isNull(version) ? 1 : UInt32(truncatingIfNeeded: row.integer(version)), entity: name,
+            events: row.borrowed(events))
+    }
+
+    /// Replays another part of the entities, if there are too many for one pass.
+    private func replayMore(_ part: Part) throws(JournalError) {
+        guard let replay else { return }
+        let row = try reader.connection.prepare(
+            "SELECT \(try JournalRow.columns(reader.connection)) FROM journal WHERE type = \(Self.record) ORDER BY position"
+        )
+        while try row.step() {
+            let (replica, index) = (row.integer(0), LogIndex(row.unsigned(1)))
+            guard let chain = chains[replica], chain.isReplayed, index >= chain.first,
+                index <= max(chain.base.index, chain.commit)
+            else { continue }
+            passEvents(row, replica, index, to: replay, part)
+        }
+        for replica in order {
+            _ = try count(StateRows.entityColumns(reader.connection), "entities", replica) { row throws(JournalError) in
+                // `checkState` has already reported unreadable rows.
+                guard part.has(row.borrowed(0)), let entity = try? StateRows.entity(row, replica, path: reader.path)
+                else { return }
+                replay.take(entity, of: replica)
+            }
+            replay.endRows(of: replica)
+        }
+    }
+
+    private static let record = Int64(EntryType.record.rawValue)
+
+    private func follow(_ row: Statement, _ head: JournalRow.Head, _ chain: Chain, _ position: Int64) {
+        // A function, as formatting the text for every row would be slow.
+        func note(_ problem: String) { found.note("row \(position), entry \(head.index) of \(chain.name): \(problem)") }
+        let previous = chain.last
+        guard let checksum = JournalRow.checksum(row, head, after: previous.checksum, &scratch) else {
+            note("its columns hold no entry")
+            chain.isBroken = true
+            return
+        }
+        let point = LogPoint(index: head.index, term: head.term, checksum: head.checksum)
+        if !chain.isBroken {
+            if point.index != previous.index.next {
+                note("entry \(previous.index.next) should be there")
+                chain.isBroken = true
+            } else if checksum != point.checksum {
+                note("its checksum is wrong")
+                chain.isBroken = true
+            } else if point.term < previous.term {
+                note("its term \(point.term) is older than \(previous.term) before it")
+            }
+        }
+        if point.index == chain.base.index, point != chain.base {
+            note("it is not the entry that the checkpoint names")
+        }
+        chain.last = point
+    }
+
+    private func checkEnds() {
+        for replica in order {
+            guard let chain = chains[replica], !chain.isBroken else { continue }
+            let end = chain.last.index
+            if end < max(chain.base.index, chain.commit) {
+                found.note(
+                    "\(chain.name) ends at entry \(end); its checkpoint is at \(chain.base.index), its commit index \(chain.commit)"
+                )
+            }
+        }
+    }
+
+    private func checkState(_ part: Part) throws(JournalError) {
+        for replica in order {
+            found.entities += try count(StateRows.entityColumns(reader.connection), "entities", replica) {
+                row throws(JournalError) in
+                let entity = try StateRows.entity(row, replica, path: reader.path)
+                if let replay, part.has(row.borrowed(0)) { replay.take(entity, of: replica) }
+            }
+            replay?.endRows(of: replica)
+            found.sessions += try count(StateRows.sessionColumns, "sessions", replica) { row throws(JournalError) in
+                _ = try StateRows.session(row, path: reader.path)
+            }
+            found.keys += try count(StateRows.keyColumns, "request_keys", replica) { row throws(JournalError) in
+                _ = try StateRows.key(row, replica, path: reader.path)
+            }
+        }
+    }
+
+    private func count(
+        _ columns: String, _ table: String, _ replica: Int64, _ check: (Statement) throws(JournalError) -> Void
+    ) throws(JournalError) -> Int64 {
+        var count: Int64 = 0
+        let row = try reader.connection.prepare("SELECT \(columns) FROM \(table) WHERE replica = \(replica)")
+        while try row.step() {
+            count += 1
+            do throws(JournalError) {
+                try check(row)
+            } catch {
+                found.note(error)
+            }
+        }
+        return count
     }
 }
 
