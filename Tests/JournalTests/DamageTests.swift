@@ -9,9 +9,18 @@ import Testing
 
 /// Damage is found and reported, and never repaired silently (hazard silent-corruption).
 @Suite struct DamageTests {
+    /// Written once for all tests.
+    private static let sound = Result {
+        let folder = Folder()
+        try write(folder)
+        return try #require(folder.bytes())
+    }
+
+    private func journal(_ folder: Folder) throws { try folder.put(Self.sound.get()) }
+
     /// Writes a closed journal: 40 entries of two groups, inside and outside of segments, and a checkpoint with rows of
     /// every type.
-    private func journal(_ folder: Folder) throws {
+    private static func write(_ folder: Folder) throws {
         var options = JournalOptions()
         options.rowsPerFlush = 16
         let file = try JournalFile.withGroup(folder, options)
@@ -188,7 +197,8 @@ import Testing
         let rows = try folder.rows("SELECT * FROM journal")
         var generator = RandomGenerator(seed: 11)
         var harmless = 0
-        for _ in 0..<150 {
+        let flips = isLongRun ? 150 : 50
+        for _ in 0..<flips {
             var damaged = bytes
             let place = Int.random(in: 100..<bytes.count, using: &generator)
             damaged[place] ^= 1 << UInt8.random(in: 0..<8, using: &generator)
@@ -203,7 +213,7 @@ import Testing
             }
         }
         // Most of a small file is unused. If no flip were found, the test would prove nothing.
-        #expect(harmless < 150)
+        #expect(harmless < flips)
     }
 
     @Test func `a backup is whole, verified, and replaces nothing`() throws {

@@ -7,8 +7,7 @@ import HoldfastShards
 
 /// Everything that a journal returns about its groups when it is opened, to compare before and after a fault.
 struct JournalSnapshot: Equatable {
-    /// One fact per line.
-    private(set) var lines: [String] = []
+    private var facts: [AnyHashable] = []
     /// The ends of the logs, for messages.
     private(set) var ends: [String] = []
 
@@ -16,15 +15,14 @@ struct JournalSnapshot: Equatable {
     init(_ recovery: Recovery, _ file: JournalFile) throws {
         let reader = try JournalReader(path: file.path, index: file.index, options: file.options)
         defer { reader.close() }
-        lines = recovery.peers.map { "\($0)" }
-        lines += recovery.tombstones.map { "\($0)" }
+        facts = [recovery.peers, recovery.tombstones]
         for group in recovery.groups {
             let (log, id) = (group.log, group.descriptor.group)
             ends.append("\(id): \(log.base.index)…\(log.entries.last?.index ?? log.base.index)")
-            lines += ["\(group.descriptor)", "\(log)", "\(group.shard)"]
+            facts += [group.descriptor, log, group.shard] as [AnyHashable]
             guard let whole = try reader.checkpoint(of: id) else { continue }
-            lines += ["\(whole.point)", "\(whole.state.sessions)", "\(whole.state.keys)"]
-            lines += whole.state.entities.map { "\($0.entity): \($0.stored())" }
+            facts += [whole.point, whole.state.sessions, whole.state.keys] as [AnyHashable]
+            for row in whole.state.entities { facts += [row.entity, row.stored()] as [AnyHashable] }
         }
     }
 

@@ -19,22 +19,33 @@ final class PostgreSQLServer {
     /// What libpq is given.
     var address: String { "host=\(folder) dbname=postgres user=tests" }
     private let folder: String
-    private let programs: String
 
     private var server: Process?
 
     init() throws {
-        programs = try #require(Self.programs)
-        folder = "/tmp/holdfast-pg-\(UUID().uuidString.prefix(8))"
+        folder = try Self.makeFolder()
+        try Self.finish(["cp", "-a", "\(Self.template.get())/data", folder], in: folder)
+        try start()
+    }
+
+    /// A folder with an empty database, which is much faster to copy than to create. Deleted when the tests end.
+    private static let template: Result<String, any Error> = Result {
+        let folder = try makeFolder()
+        let options = ["-D", "data", "-A", "trust", "-U", "tests", "--no-sync", "-E", "UTF8", "--locale", "C"]
+        let programs = try #require(PostgreSQLServer.programs)
+        try finish(["\(programs)/initdb"] + options, in: folder)
+        atexit { try? FileManager.default.removeItem(atPath: PostgreSQLServer.template.get()) }
+        return folder
+    }
+
+    private static func makeFolder() throws -> String {
+        let folder = "/tmp/holdfast-pg-\(UUID().uuidString.prefix(8))"
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         if geteuid() == 0 {
             let account = try #require(getpwnam("postgres")).pointee
             try #require(chown(folder, account.pw_uid, account.pw_gid) == 0)
         }
-        let maker = try run("initdb", ["-A", "trust", "-U", "tests", "--no-sync", "-E", "UTF8", "--locale", "C"])
-        maker.waitUntilExit()
-        try #require(maker.terminationStatus == 0)
-        try start()
+        return folder
     }
 
     private static let settings = [
@@ -47,7 +58,9 @@ final class PostgreSQLServer {
     func start(port: Int? = nil) throws {
         let places = port.map { ["listen_addresses=127.0.0.1", "port=\($0)"] } ?? ["listen_addresses="]
         let settings = places + ["unix_socket_directories=\(folder)", "fsync=off"] + Self.settings
-        server = try run("postgres", settings.flatMap { ["-c", $0] })
+        let programs = try #require(Self.programs)
+        server = try Self.run(
+            ["\(programs)/postgres", "-D", "\(folder)/data"] + settings.flatMap { ["-c", $0] }, in: folder)
     }
 
     /// Like a power cut.
@@ -63,9 +76,14 @@ final class PostgreSQLServer {
         try? FileManager.default.removeItem(atPath: folder)
     }
 
-    private func run(_ program: String, _ arguments: [String]) throws -> Process {
+    private static func finish(_ command: [String], in folder: String) throws {
+        let process = try run(command, in: folder)
+        process.waitUntilExit()
+        try #require(process.terminationStatus == 0)
+    }
+
+    private static func run(_ command: [String], in folder: String) throws -> Process {
         let process = Process()
-        let command = ["\(programs)/\(program)", "-D", "\(folder)/data"] + arguments
         // PostgreSQL refuses to run as root.
         let prefix = geteuid() == 0 ? ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"] : []
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")

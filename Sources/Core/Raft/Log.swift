@@ -205,7 +205,7 @@ public struct LogPosition: Hashable, Comparable, Sendable {
 }
 
 /// What the journal had of a group when the node started.
-public struct RestoredLog: Sendable {
+public struct RestoredLog: Hashable, Sendable {
     public var term: Term
     public var vote: NodeID?
     /// The newest checkpoint: the in-memory log starts after it. `SnapshotPoint.origin` for a new group.

@@ -328,8 +328,12 @@ private enum FreeSpace {
         func number(_ place: Int) -> Int { Int(page[header + place]) << 8 | Int(page[header + place + 1]) }
         let start = header + (page[header] < 8 ? 12 : 8) + 2 * number(3)
         let end = number(5) == 0 ? 65_536 : number(5)
-        guard start < end, end <= page.count, page[start..<end].contains(where: { $0 != 0 }) else { return nil }
-        return start..<end
+        guard start < end, end <= page.count else { return nil }
+        // A plain loop, as this runs for every page and iterators are slow in debug builds.
+        let bytes = page.baseAddress!.assumingMemoryBound(to: UInt8.self)
+        var next = start
+        while next < end, bytes[next] == 0 { next += 1 }
+        return next < end ? start..<end : nil
     }
 
     /// SQLite's file methods, and the original method for writing.

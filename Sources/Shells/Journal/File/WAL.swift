@@ -181,7 +181,7 @@ struct WALHeader {
     }
 
     private static func word(_ bytes: ArraySlice<UInt8>, _ index: Int) -> UInt32 {
-        (index..<index + 4).reduce(0) { $0 << 8 | UInt32(bytes[$1]) }
+        bytes[index..<index + 4].withUnsafeBytes { UInt32(bigEndian: $0.loadUnaligned(as: UInt32.self)) }
     }
 }
 

@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastJournal
 
 /// Reading a history from a position does not read what comes before it.
-@Suite struct EntranceTests {
+@Suite struct HistoryPageTests {
     @Test func `every page of random histories is what a walk from the beginning gives`() throws {
         for seed in UInt64(1)...4 {
             var generator = RandomGenerator(seed: seed)
