@@ -217,6 +217,8 @@ import Testing
     {
         let folder = Folder()
         let isBirth = work.testDescription == "birth"
+        // All other works begin by opening the same journal, so a short run fails those calls for one of them.
+        let skipsOpening = !isLongRun && !isBirth && work.testDescription != "append"
         var (prepared, log, history) = try prepare(folder)
         if isBirth { prepared = FaultyDisk() }
         let steps = work.steps(&log, history)
@@ -224,15 +226,18 @@ import Testing
         // The expected contents after each step.
         let disk = FaultyDisk()
         var snapshots: [JournalSnapshot] = []
+        var opening = (calls: 1, changes: 1)
         disk.copy(prepared)
         try run(steps, folder, disk) { _ in
+            if snapshots.isEmpty, skipsOpening { opening = (disk.callCount, disk.changes.count) }
             let elsewhere = Folder()
             snapshots.append(try JournalSnapshot(elsewhere, FaultyDisk(copying: disk, from: folder, to: elsewhere)))
         }
         let calls = disk.callCount
 
         for (failure, isLasting, counted) in Self.failures {
-            var number = 1
+            let first = counted == .changes ? opening.changes : opening.calls
+            var number = first
             while true {
                 disk.copy(prepared)
                 // The note about the WAL in the lock file belongs to another run.
@@ -260,6 +265,7 @@ import Testing
                 #expect(isDurable, "\(place), then a power cut: \(later.ends) and not \(found.ends)")
                 number += 1
             }
+            #expect(number > first + 1, "no call of the work failed")
             // Not the exact number: the slower a run is, the more often it checks the folder.
             #expect(number > (counted == .changes ? 10 : calls / 2), "\(number) calls of \(calls)")
         }
