@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastMigrations
 import HoldfastPrimitives
 
+/// Creates, checks and opens the file.
 extension JournalFile {
     /// SQLite's `application_id` of a journal: "Hold".
     static let applicationID: Int64 = 0x486F_6C64
@@ -17,14 +18,15 @@ extension JournalFile {
     public static func open(directory: String, options: JournalOptions = JournalOptions()) throws(JournalError)
         -> JournalFile
     {
-        do throws(JournalError) { return try openOnce(directory, options) } catch {
+        do throws(JournalError) { return try lockAndOpen(directory, options) } catch {
             throw error.explained(
                 by: options.files.freeBytes(directory) ?? options.files.freeBytes(LocalFileSystem.parent(of: directory))
             )
         }
     }
 
-    private static func openOnce(_ directory: String, _ options: JournalOptions) throws(JournalError) -> JournalFile {
+    private static func lockAndOpen(_ directory: String, _ options: JournalOptions) throws(JournalError) -> JournalFile
+    {
         let path = directory + "/" + fileName
         KillPoint.watchWrites()
         if !options.createsFile, options.files.size(path) == nil { throw .notFound(path) }
@@ -36,7 +38,7 @@ extension JournalFile {
             }
             try create(path, in: directory, options)
         }
-        // SQLite's index of the WAL, which all who read the journal have in memory.
+        // SQLite's index of the WAL, which every connection maps into memory.
         if options.vfs == nil { JournalFolder.makeFileWrittenInPlace(path + "-shm") }
         try inspect(path, options)
         if let problem = WALNote.problem(wal: path + "-wal", lock.noteFound, options.files) {
@@ -45,9 +47,10 @@ extension JournalFile {
         try refreshWAL(path, options)
         let connection = try Connection(path: path, access: .readWrite, vfs: options.vfs)
         try configure(connection, options)
-        try migrate(connection)
+        try JournalSchema.migrate(connection)
+        try JournalSchema.updateViews(connection)
         var row = try FileRow.read(connection)
-        try begin(&row, options.process, connection)
+        try recordStart(&row, options.process, connection)
         KillPoint.pass(.opened)
         return try JournalFile(
             directory: directory, path: path, options: options, connection: connection, lock: lock, row: row)
@@ -57,8 +60,7 @@ extension JournalFile {
     /// means damage, never a new node.
     private static func create(_ path: String, in directory: String, _ options: JournalOptions) throws(JournalError) {
         let draft = path + ".new"
-        let leftovers = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
-        for leftover in leftovers { options.files.remove(leftover) }
+        options.files.removeDatabase(draft)
         do throws(JournalError) {
             let connection = try Connection(path: draft, access: .create, vfs: options.vfs)
             defer { connection.close() }
@@ -66,18 +68,17 @@ extension JournalFile {
             try connection.execute("PRAGMA page_size = \(pageBytes)")
             try connection.execute("PRAGMA synchronous = FULL")
             try connection.execute("PRAGMA application_id = \(applicationID)")
-            try migrate(connection)
+            try JournalSchema.migrate(connection)
             let row = FileRow(
                 identity: FileIdentity(
                     file: options.fileID ?? .random(), cluster: nil, node: nil, name: nil, starts: StartHistory()),
                 nextReplica: 1, flushedThrough: 0, createdAt: wallMilliseconds())
             try row.write(connection.prepare(FileRow.replace))
             // In WAL mode from the start: a kill during a change of mode would leave a rollback journal.
-            let mode = try connection.text("PRAGMA journal_mode = WAL")
-            guard mode == "wal" else { throw .cannotWrite(path, "SQLite gives it journal mode \(mode ?? "none")") }
+            try connection.setJournalMode("wal")
             connection.setKeepsWAL(false)
         } catch {
-            for leftover in leftovers { options.files.remove(leftover) }
+            options.files.removeDatabase(draft)
             throw error
         }
         KillPoint.pass(.birth)
@@ -86,7 +87,8 @@ extension JournalFile {
     }
 
     /// Counts the start and stores the process's id.
-    private static func begin(_ row: inout FileRow, _ process: UniqueID, _ connection: Connection) throws(JournalError)
+    private static func recordStart(_ row: inout FileRow, _ process: UniqueID, _ connection: Connection)
+        throws(JournalError)
     {
         try connection.execute("BEGIN IMMEDIATE")
         row.identity.starts = try StartRow.history(connection, count: row.identity.starts.count)
@@ -98,7 +100,7 @@ extension JournalFile {
 
     /// Refuses files that this program must not open for writing, without changing them.
     static func inspect(_ path: String, _ options: JournalOptions, forWriting: Bool = true) throws(JournalError) {
-        _ = try look(path, options, forWriting ? .readOnly : Connection.readingAccess(path, options.files))
+        _ = try checkedVersion(path, options, forWriting ? .readOnly : Connection.readingAccess(path, options.files))
         guard !forWriting || options.files.isWritable(path) else {
             throw .cannotWrite(path, "the file is read-only for this user")
         }
@@ -113,13 +115,13 @@ extension JournalFile {
         let path = directory + "/" + fileName
         guard options.files.size(path) != nil else { throw .notFound(path) }
         // A running node always has a WAL beside its file.
-        return try look(path, options, options.files.size(path + "-wal") == nil ? .immutable : .readOnly)
+        return try checkedVersion(path, options, options.files.size(path + "-wal") == nil ? .immutable : .readOnly)
     }
 
     /// The newest schema version that this program knows.
     public static var newestSchema: Int { Migrations.newest }
 
-    private static func look(_ path: String, _ options: JournalOptions, _ access: Connection.Access)
+    private static func checkedVersion(_ path: String, _ options: JournalOptions, _ access: Connection.Access)
         throws(JournalError) -> Int
     {
         guard options.files.size(path) != 0 else { throw .notADatabase(path, "the file is empty") }
@@ -130,7 +132,7 @@ extension JournalFile {
             _ = try connection.integer("SELECT count(*) FROM sqlite_schema")
             throw .notADatabase(path, "it is another program's SQLite database")
         }
-        let version = Int(try connection.integer("PRAGMA user_version") ?? 0)
+        let version = try connection.userVersion()
         guard version <= Migrations.newest else {
             throw .newerVersion(path, found: version, known: Migrations.newest)
         }
@@ -139,7 +141,7 @@ extension JournalFile {
             throw .otherCluster(path, found: found.description, expected: expected.description)
         }
         if version >= 3 { _ = try StartRow.history(connection, count: row.identity.starts.count) }
-        return try applied(connection)
+        return try JournalSchema.appliedVersion(connection)
     }
 
     /// Writes the WAL's bytes again before using any of them.
@@ -184,27 +186,6 @@ extension JournalFile {
             }
         }
         connection.watchWAL()
-    }
-
-    /// Applies the missing migrations, each in its own transaction.
-    private static func migrate(_ connection: Connection) throws(JournalError) {
-        let version = try applied(connection)
-        for step in Migrations.all where step.version > version {
-            try connection.execute("BEGIN IMMEDIATE")
-            try connection.execute(step.sql)
-            try connection.execute(
-                "INSERT INTO migrations VALUES (\(step.version), '\(step.name)', \(wallMilliseconds()))")
-            if !step.isAddition { try connection.execute("PRAGMA user_version = \(step.version)") }
-            KillPoint.pass(.migration)
-            try connection.execute("COMMIT")
-        }
-    }
-
-    /// The file's schema version; 0 for an empty file.
-    private static func applied(_ connection: Connection) throws(JournalError) -> Int {
-        let version = Int(try connection.integer("PRAGMA user_version") ?? 0)
-        // Migrations that older versions can ignore do not raise `user_version`.
-        return version > 0 ? max(version, Int(try connection.integer("SELECT max(version) FROM migrations") ?? 0)) : 0
     }
 
     /// SQLite's version, for the log: before 3.51.3, two connections that write and checkpoint the WAL at once could

@@ -1,6 +1,5 @@
 import CHoldfastSQLite
 public import HoldfastEngine
-import HoldfastMigrations
 public import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
@@ -13,16 +12,20 @@ public final class JournalReader {
     let log: LogLookup
     let index: PositionIndex
     /// Whether the reader has an index of positions of its own, which it must refresh, rather than the writer's.
-    private let isAlone: Bool
+    private let ownsIndex: Bool
     let statements: ReaderStatements
     let options: JournalOptions
-    var files: any FileSystem { options.files }
 
     public var path: String { connection.path }
 
     /// Opens the journal in `directory` for reading. Refuses the same files as `JournalFile.open`.
     public convenience init(directory: String) throws(JournalError) {
         try self.init(path: directory + "/" + JournalFile.fileName, index: nil)
+    }
+
+    /// Opens a journal file of any name, such as a backup, for reading.
+    public convenience init(file path: String) throws(JournalError) {
+        try self.init(path: path, index: nil)
     }
 
     /// - Parameter index: the writer's, if it is in this process.
@@ -37,7 +40,7 @@ public final class JournalReader {
         try connection.execute("PRAGMA cache_size = -16384")
         self.options = options
         self.index = index ?? PositionIndex()
-        isAlone = index == nil
+        ownsIndex = index == nil
         log = try LogLookup(connection, self.index)
         statements = try ReaderStatements(connection)
     }
@@ -53,11 +56,11 @@ public final class JournalReader {
         -> Value
     {
         // The cached segment may have been shortened since the last transaction.
-        log.forget()
+        log.dropCache()
         try statements.begin.run()
         let value: Value
         do throws(JournalError) {
-            if isAlone, findsEntries { try readIndex() }
+            if ownsIndex, findsEntries { try readIndex() }
             value = try body()
         } catch {
             // A failed rollback of a read transaction loses nothing, and the original error matters more.
@@ -75,20 +78,20 @@ public final class JournalReader {
         let row = statements.tail
         row.bind(1, flushed)
         while try row.step() {
-            let place = LogIndex(row.unsigned(1))
+            let logIndex = LogIndex(row.unsigned(1))
             let position = row.integer(2)
             let hash = row.isNull(3) ? 0 : JournalRow.entityHash(row.borrowed(3))
             let replica = row.integer(0)
-            if let run = index.run(replica), run.end != place {
+            if let run = index.run(replica), run.end != logIndex {
                 row.reset()
-                throw .corrupt(path, "row \(position) is entry \(place) of replica \(replica), not \(run.end)")
+                throw .corrupt(path, "row \(position) is entry \(logIndex) of replica \(replica), not \(run.end)")
             }
-            index.append(replica, at: place, positions: position..<position + 1, hashes: [hash])
+            index.append(replica, at: logIndex, positions: position..<position + 1, hashes: [hash])
         }
     }
 
     /// The group's row; nil if this node has no replica of it.
-    func group(_ group: GroupID) throws(JournalError) -> Replica? {
+    func group(_ group: GroupID) throws(JournalError) -> StoredGroup? {
         let row = statements.group
         row.bind(1, Int64(group.rawValue))
         guard try row.step() else { return nil }
@@ -135,11 +138,11 @@ public final class JournalReader {
                 for position in positions {
                     guard let entry = try log.entry(replica, next, at: position) else {
                         // The entry was truncated meanwhile or is not committed yet.
-                        log.forget()
+                        log.dropCache()
                         return before.term
                     }
                     guard entry.follows(checksum) else {
-                        throw .corrupt(path, "the checksum of entry \(next) of \(group.descriptor.shardName) is wrong")
+                        throw .wrongChecksum(path, next, of: group)
                     }
                     guard body(entry) else { return before.term }
                     checksum = entry.checksum
@@ -153,27 +156,27 @@ public final class JournalReader {
 
     /// The position before an entry, with its own checksum verified. A follower compares its term, which the next
     /// entry's checksum does not cover.
-    private func verifiedPoint(before index: LogIndex, in group: Replica, _ replica: Int64) throws(JournalError)
+    private func verifiedPoint(before index: LogIndex, in group: StoredGroup, _ replica: Int64) throws(JournalError)
         -> LogPoint?
     {
         guard index > group.first else { return try point(before: index, in: group, replica) }
         guard let entry = try log.entry(replica, index.previous),
             let earlier = try point(before: index.previous, in: group, replica)
         else {
-            log.forget()
+            log.dropCache()
             return nil
         }
         guard entry.follows(earlier.checksum) else {
-            throw .corrupt(path, "the checksum of entry \(entry.index) of \(group.descriptor.shardName) is wrong")
+            throw .wrongChecksum(path, entry.index, of: group)
         }
         return LogPoint(entry)
     }
 
     /// The position before an entry; nil if the journal does not contain it.
-    func point(before index: LogIndex, in group: Replica, _ replica: Int64) throws(JournalError) -> LogPoint? {
+    func point(before index: LogIndex, in group: StoredGroup, _ replica: Int64) throws(JournalError) -> LogPoint? {
         if index == group.first { return group.beforeFirst }
         guard let entry = try log.entry(replica, index.previous) else {
-            log.forget()
+            log.dropCache()
             return nil
         }
         return LogPoint(entry)
@@ -196,7 +199,7 @@ struct ReaderStatements {
     init(_ connection: Connection) throws(JournalError) {
         begin = try connection.prepare("BEGIN")
         commit = try connection.prepare("COMMIT")
-        version = Int(try connection.integer("PRAGMA user_version") ?? 0)
+        version = try connection.userVersion()
         group = try connection.prepare(GroupRow.select(version: version) + " WHERE group_id = ?1")
         groups = try connection.prepare(GroupRow.select(version: version) + " ORDER BY group_id")
         tail = try connection.prepare(
@@ -208,44 +211,11 @@ struct ReaderStatements {
     }
 }
 
-extension JournalReader {
-    /// Opens a journal file of any name, such as a backup, for reading.
-    public convenience init(file path: String) throws(JournalError) {
-        try self.init(path: path, index: nil)
-    }
-}
+/// A run of a group's log, read for a peer.
+public struct LoadedEntries: Hashable, Sendable {
+    /// The term of the entry before the first; zero before the log, nil if unknown.
+    public var previousTerm: Term?
+    /// Contiguous entries from the requested index on; empty if that entry is trimmed, truncated or not yet written.
+    public var entries: [Entry]
 
-extension JournalReader {
-    /// Problems that the journal's own checksums do not cover: in SQLite's pages, and in the definitions of the views.
-    func structureProblems() throws(JournalError) -> [String] {
-        var problems: [String] = []
-        let row = try connection.prepare("PRAGMA quick_check(\(Verification.problemsMax))")
-        while try row.step() {
-            let line = row.text(0)
-            if line != "ok" { problems.append("SQLite: \(line)") }
-        }
-        return problems + (try viewProblems())
-    }
-
-    /// People and scripts rely on the views, so each must be as its migration defined it. Other views are ignored.
-    private func viewProblems() throws(JournalError) -> [String] {
-        let version = statements.version
-        let model = try Connection(path: ":memory:", access: .create)
-        defer { model.close() }
-        for step in Migrations.all where step.version <= version { try model.execute(step.sql) }
-        let wanted = try model.prepare("SELECT name, sql FROM sqlite_schema WHERE type = 'view' ORDER BY name")
-        let found = try connection.prepare("SELECT sql FROM sqlite_schema WHERE type = 'view' AND name = ?1")
-        var problems: [String] = []
-        while try wanted.step() {
-            found.bind(1, wanted.text(0))
-            let isThere = try found.step()
-            if !isThere || found.text(0) != wanted.text(1) {
-                problems.append(
-                    "the view `\(wanted.text(0))` is not the one of version \(version): what it shows is not to be believed"
-                )
-            }
-            if isThere { found.reset() }
-        }
-        return problems
-    }
 }

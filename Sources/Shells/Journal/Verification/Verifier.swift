@@ -1,6 +1,78 @@
 import HoldfastEngine
 import HoldfastPrimitives
 public import HoldfastShards
+import Synchronization
+
+extension JournalReader {
+    /// Reads every row of the file and recomputes every checksum, including those of the write-ahead log.
+    ///
+    /// Other threads check SQLite's pages and rebuild the states meanwhile. A node may write to the file at the same
+    /// time.
+    /// - Parameters:
+    ///   - kinds: rebuilds the states of these kinds from their events and compares them with the file's; for all kinds
+    ///     compares the revisions. If nil, only the checksums of states are checked.
+    ///   - progress: called regularly with the number of entries read.
+    /// - Throws: only if the file is unreadable; problems in it are part of the result.
+    /// - Complexity: one pass over the file, one over its pages, and another for each further million entities.
+    public func verify(
+        replaying kinds: [KindRuntime]? = nil, progress: @escaping (Int64) -> Void = { _ in }
+    ) throws(JournalError) -> Verification {
+        let structure = Mutex<Result<[String], JournalError>>(.success([]))
+        let thread = WorkThread(name: "verify-pages")
+        defer { thread.stop() }
+        thread.submit { [path, options] in
+            let result = Result { () throws(JournalError) in
+                let reader = try JournalReader(path: path, index: nil, options: options)
+                defer { reader.close() }
+                return try reader.structureProblems()
+            }
+            structure.withLock { $0 = result }
+        }
+        var found = try Verifier(self, replaying: kinds, progress: progress).run()
+        thread.stop()
+        for problem in try structure.withLock({ $0 }).get() { found.note(problem) }
+        let note = FolderLock.note(in: LocalFileSystem.parent(of: path))
+        if let problem = WALNote.problem(wal: path + "-wal", note, options.files) { found.note(problem) }
+        return found
+    }
+
+    /// Problems that the journal's own checksums do not cover: in SQLite's pages, and in the definitions of the views.
+    private func structureProblems() throws(JournalError) -> [String] {
+        var problems: [String] = []
+        let row = try connection.prepare("PRAGMA quick_check(\(Verification.problemsMax))")
+        while try row.step() {
+            let line = row.text(0)
+            if line != "ok" { problems.append("SQLite: \(line)") }
+        }
+        return problems + (try JournalSchema.viewProblems(connection))
+    }
+}
+
+/// The result of verifying a journal.
+public struct Verification: Hashable, Sendable {
+    public var entries: Int64 = 0
+    public var groups = 0
+    public var entities: Int64 = 0
+    public var sessions: Int64 = 0
+    public var keys: Int64 = 0
+    /// Entity states that equal the ones rebuilt from their events.
+    public var replayed: Int64 = 0
+    /// How this program's code handles the data, by kind.
+    public var reviews: [KindReview] = []
+    /// One line per problem, at most `problemsMax`; empty for an intact journal.
+    public var problems: [String] = []
+    /// Whether there were more problems than `problems` lists.
+    public var isCut = false
+
+    public static let problemsMax = 100
+    public var isSound: Bool { problems.isEmpty }
+
+    mutating func note(_ problem: String) {
+        if problems.count < Self.problemsMax { problems.append(problem) } else { isCut = true }
+    }
+
+    mutating func note(_ error: JournalError) { note(error.message) }
+}
 
 /// Reads a whole journal: recomputes every checksum, follows every group's chain from its first entry to its last, and
 /// compares the index of positions with the rows.
@@ -10,7 +82,7 @@ public import HoldfastShards
 final class Verifier {
     private let reader: JournalReader
     /// Nil if only the checksums of states are checked.
-    private let replay: Replay?
+    private let replay: ParallelReplay?
     /// The most entities to replay at once, as they are kept in memory. For more, the journal is read again.
     private let entitiesMax: Int64
     private var found = Verification()
@@ -29,8 +101,8 @@ final class Verifier {
         /// Set after damage, so that one problem is reported once.
         var isBroken = false
 
-        init(_ group: Replica, base: LogPoint) {
-            name = group.descriptor.shardName
+        init(_ group: StoredGroup, base: LogPoint) {
+            name = group.name
             isReplayed = !group.descriptor.kind.isEmpty
             first = group.first
             last = group.beforeFirst
@@ -50,7 +122,7 @@ final class Verifier {
         self.reader = reader
         self.entitiesMax = entitiesMax
         self.progress = progress
-        replay = kinds.map { Replay($0) }
+        replay = kinds.map { ParallelReplay($0) }
     }
 
     /// - Throws: only if the file is unreadable; problems in it are part of the result.
@@ -103,7 +175,7 @@ final class Verifier {
     private func readGroups() throws(JournalError) {
         let row = reader.statements.groups
         while try row.step() {
-            let group: Replica
+            let group: StoredGroup
             do throws(JournalError) {
                 group = try GroupRow.read(row, path: reader.path)
             } catch {
@@ -124,22 +196,12 @@ final class Verifier {
         }
     }
 
-    /// What a replica's rows are checked against.
-    private final class Place {
-        /// Nil if the replica is retired; its rows are ignored until they are deleted.
-        let chain: Chain?
-        let cursor: SegmentWalk.Cursor
-
-        init(_ chain: Chain?, _ cursor: SegmentWalk.Cursor) {
-            self.chain = chain
-            self.cursor = cursor
-        }
-    }
-
     private func readJournal(_ part: Part) throws(JournalError) {
         let flushed = try FileRow.read(reader.connection).flushedThrough
         var segments = try SegmentWalk(reader.connection)
-        var places: [Int64: Place] = [:]
+        // A retired replica has no chain: its rows are ignored until they are deleted.
+        typealias Checks = (chain: Chain?, cursor: SegmentWalk.Cursor)
+        var checksByReplica: [Int64: Checks] = [:]
         var entries: Int64 = 0
         let row = try reader.connection.prepare(
             "SELECT \(try JournalRow.columns(reader.connection)), position FROM journal ORDER BY position")
@@ -147,18 +209,22 @@ final class Verifier {
             entries += 1
             if entries % 65_536 == 0 { progress(entries) }
             let (head, position) = (JournalRow.Head(row), row.integer(JournalRow.columnCount))
-            let place: Place
-            if let known = places[head.replica] {
-                place = known
+            let checks: Checks
+            if let known = checksByReplica[head.replica] {
+                checks = known
             } else {
-                place = Place(chains[head.replica], try segments.cursor(of: head.replica) { found.note($0) })
-                places[head.replica] = place
+                checks = (chains[head.replica], try segments.cursor(of: head.replica) { found.note($0) })
+                checksByReplica[head.replica] = checks
             }
-            if position <= flushed { try segments.pass(row, head.index, place.cursor, position) { found.note($0) } }
-            guard let chain = place.chain, head.index >= chain.first else { continue }
+            if position <= flushed {
+                try segments.pass(row, head.index, checks.cursor, position) { found.note($0) }
+            }
+            guard let chain = checks.chain, head.index >= chain.first else { continue }
             follow(row, head, chain, position)
-            if head.type == .record, chain.isReplayed, head.index <= max(chain.base.index, chain.commit), let replay {
-                hand(row, head.replica, head.index, to: replay, part, entity: 6, first: 7, events: 5, version: 17)
+            if head.type == .record, chain.isReplayed, head.index <= max(chain.base.index, chain.commit),
+                let replay
+            {
+                passEvents(row, head.replica, head.index, to: replay, part)
             }
         }
         try segments.end { found.note($0) }
@@ -167,11 +233,11 @@ final class Verifier {
     }
 
     /// Passes a command's events to the replay.
-    private func hand(
-        _ row: Statement, _ replica: Int64, _ index: LogIndex, to replay: Replay, _ part: Part, entity: Int32,
-        first: Int32,
-        events: Int32, version: Int32
+    private func passEvents(
+        _ row: Statement, _ replica: Int64, _ index: LogIndex, to replay: ParallelReplay, _ part: Part
     ) {
+        // Their numbers in `JournalRow.columns`.
+        let (events, entity, first, version): (Int32, Int32, Int32, Int32) = (5, 6, 7, 17)
         let isErased = row.isBlob(events) && BlankRecord(row.bytes(events)) != nil
         if isErased { return replay.noteErased(replica) }
         if row.isBlob(events) { return replay.takeOpaque(replica, index) }
@@ -194,7 +260,7 @@ final class Verifier {
             guard let chain = chains[replica], chain.isReplayed, index >= chain.first,
                 index <= max(chain.base.index, chain.commit)
             else { continue }
-            hand(row, replica, index, to: replay, part, entity: 6, first: 7, events: 5, version: 17)
+            passEvents(row, replica, index, to: replay, part)
         }
         for replica in order {
             _ = try count(StateRows.entityColumns(reader.connection), "entities", replica) { row throws(JournalError) in
@@ -282,54 +348,100 @@ final class Verifier {
     }
 }
 
-/// The result of verifying a journal.
-public struct Verification: Hashable, Sendable {
-    public var entries: Int64 = 0
-    public var groups = 0
-    public var entities: Int64 = 0
-    public var sessions: Int64 = 0
-    public var keys: Int64 = 0
-    /// Entity states that equal the ones rebuilt from their events.
-    public var replayed: Int64 = 0
-    /// How this program's code handles the data, by kind.
-    public var reviews: [KindReview] = []
-    /// One line per problem, at most `problemsMax`; empty for an intact journal.
-    public var problems: [String] = []
-    /// Whether there were more problems than `problems` lists.
-    public var isCut = false
+/// Checks that `segments` lists every row of the journal once, in its place in the replica's log and with its entity's
+/// hash.
+///
+/// Reads the segments in the same order as the rows, so it needs no look-ups.
+private struct SegmentWalk {
+    /// The segment that must list a replica's next row.
+    final class Cursor {
+        let replica: Int64
+        /// Nil after the last segment.
+        var segment: Segment?
+        var offset = 0
+        /// Set after a problem, so that one problem is reported once.
+        var isBroken = false
 
-    public static let problemsMax = 100
-    public var isSound: Bool { problems.isEmpty }
-
-    mutating func note(_ problem: String) {
-        if problems.count < Self.problemsMax { problems.append(problem) } else { isCut = true }
+        init(_ replica: Int64) { self.replica = replica }
     }
 
-    mutating func note(_ error: JournalError) { note(error.message) }
-}
+    private let path: String
+    private let next: Statement
+    private let replicas: Statement
+    private var cursors: [Int64: Cursor] = [:]
 
-extension JournalReader {
-    /// Reads every row of the file and recomputes every checksum, including those of the write-ahead log.
-    ///
-    /// Other threads check SQLite's pages and rebuild the states meanwhile. A node may write to the file at the same
-    /// time.
-    /// - Parameters:
-    ///   - kinds: rebuilds the states of these kinds from their events and compares them with the file's; for all kinds
-    ///     compares the revisions. If nil, only the checksums of states are checked.
-    ///   - progress: called regularly with the number of entries read.
-    /// - Throws: only if the file is unreadable; problems in it are part of the result.
-    /// - Complexity: one pass over the file, one over its pages, and another for each further million entities.
-    public func verify(
-        replaying kinds: [KindRuntime]? = nil, progress: @escaping (Int64) -> Void = { _ in }
-    ) throws(JournalError) -> Verification {
-        let pages = ReadingThread("verify-pages", path, options) { (reader) throws(JournalError) in
-            try reader.structureProblems()
+    init(_ connection: Connection) throws(JournalError) {
+        path = connection.path
+        next = try connection.prepare(
+            Segment.select + " WHERE replica = ?1 AND first_index > ?2 ORDER BY first_index LIMIT 1")
+        replicas = try connection.prepare("SELECT DISTINCT replica FROM segments ORDER BY replica")
+    }
+
+    /// Checks the row at `position`, which a segment must list.
+    func pass(_ row: Statement, _ index: LogIndex, _ cursor: Cursor, _ position: Int64, _ note: (String) -> Void)
+        throws(JournalError)
+    {
+        try follow(cursor, note)
+        guard !cursor.isBroken else { return }
+        if let problem = problem(row, index, position, cursor) {
+            note(problem)
+            cursor.isBroken = true
         }
-        defer { pages.wait() }
-        var found = try Verifier(self, replaying: kinds, progress: progress).run()
-        for problem in try pages.value() { found.note(problem) }
-        let note = FolderLock.note(in: LocalFileSystem.parent(of: path))
-        if let problem = WALNote.problem(wal: path + "-wal", note, files) { found.note(problem) }
-        return found
+        cursor.offset += 1
+    }
+
+    private func problem(_ row: Statement, _ index: LogIndex, _ position: Int64, _ cursor: Cursor) -> String? {
+        guard let segment = cursor.segment, segment.positions[cursor.offset] <= position else {
+            return "replica \(cursor.replica): rows and segments differ: none lists row \(position)"
+        }
+        let (listed, place) = (segment.positions[cursor.offset], segment.first + cursor.offset)
+        let hash = row.isNull(6) ? 0 : JournalRow.entityHash(row.borrowed(6))
+        guard listed == position, index == place, hash == segment.hashes[cursor.offset] else {
+            return "segment \(segment.id): row \(listed) is not entry \(place) of replica \(cursor.replica)"
+        }
+        return nil
+    }
+
+    /// Checks, after the last row, that no segment lists more.
+    mutating func end(_ note: (String) -> Void) throws(JournalError) {
+        while try replicas.step() {
+            let replica = replicas.integer(0)
+            let rest = try cursor(of: replica, note)
+            try follow(rest, note)
+            guard let segment = rest.segment, !rest.isBroken else { continue }
+            note(
+                "segment \(segment.id): row \(segment.positions[rest.offset]) is not entry \(segment.first + rest.offset) of replica \(replica)"
+            )
+        }
+    }
+
+    /// The replica's cursor, which starts at its first segment.
+    mutating func cursor(of replica: Int64, _ note: (String) -> Void) throws(JournalError) -> Cursor {
+        if let cursor = cursors[replica] { return cursor }
+        let cursor = Cursor(replica)
+        cursors[replica] = cursor
+        try load(cursor, after: .zero, note)
+        return cursor
+    }
+
+    /// Moves to the next segment if the current one is used up.
+    private func follow(_ cursor: Cursor, _ note: (String) -> Void) throws(JournalError) {
+        guard let segment = cursor.segment, cursor.offset == segment.positions.count, !cursor.isBroken else { return }
+        try load(cursor, after: segment.first, note)
+    }
+
+    private func load(_ cursor: Cursor, after index: LogIndex, _ note: (String) -> Void) throws(JournalError) {
+        cursor.segment = nil
+        cursor.offset = 0
+        next.bind(1, cursor.replica)
+        next.bind(2, index.rawValue)
+        guard try next.step() else { return }
+        defer { next.reset() }
+        do throws(JournalError) {
+            cursor.segment = try Segment(next, path: path)
+        } catch {
+            note(error.message)
+            cursor.isBroken = true
+        }
     }
 }
