@@ -101,7 +101,7 @@ let package = Package(
             resources: [
                 .embedInCode("V0001_journal.sql"), .embedInCode("V0002_promises.sql"), .embedInCode("V0003_starts.sql"),
                 .embedInCode("V0004_details.sql"), .embedInCode("V0005_versions.sql"),
-                .embedInCode("V0006_schedules.sql"),
+                .embedInCode("V0006_schedules.sql"), .embedInCode("views.sql"),
             ]),
         .target(
             name: "HoldfastJournal",
@@ -389,6 +389,21 @@ for target in package.targets where target.type != .system {
             .enableUpcomingFeature("MemberImportVisibility"),
             .enableUpcomingFeature("InternalImportsByDefault"),
         ]
+}
+
+// For tools/test-releases. Compiled as applications are: without package access or the features above.
+for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "020"] {
+    let products = ["Commands", "HTTP", "Macros", "Operations", "PostgreSQL", "ReadModels", "Testing", "Webhooks"]
+        .map { Target.Dependency.target(name: "Holdfast" + $0) }
+    let (api, examples, tests) = ("API\(release)", "Examples\(release)", "Examples\(release)Tests")
+    package.targets += [
+        .executableTarget(name: api, dependencies: products, path: "Tests/Releases/\(api)", packageAccess: false),
+        .executableTarget(
+            name: examples, dependencies: products, path: ".build/releases/\(examples)", packageAccess: false),
+        .testTarget(
+            name: tests, dependencies: [.target(name: examples)], path: ".build/releases/\(tests)", packageAccess: false
+        ),
+    ]
 }
 
 /// What several targets use of other packages.
