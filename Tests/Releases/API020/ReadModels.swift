@@ -73,8 +73,9 @@ private struct Word: PostgreSQLValue, LosslessStringConvertible {
 }
 
 func runPostgreSQLValues() throws {
+    try check(true.postgreSQLText == "true" && Bool(postgreSQLText: "t") == true)
     let values: [any PostgreSQLValue] = [
-        "text", 1, Int16(1), Int32(1), Int64(1), 1.5, true, UUID(), Decimal(1), Data([1]),
+        "text", 1, Int16(1), Int32(1), Int64(1), 1.5, UUID(), Decimal(1), Data([1]),
         Date(timeIntervalSince1970: 0), Tag(postgreSQLText: "tag"), Word("word"),
     ]
     for value in values {
