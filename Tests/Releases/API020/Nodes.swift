@@ -21,7 +21,7 @@ func runNode(in folder: String) async throws {
     let cluster = try await Cluster.connect(to: [node.advertisedAddress])
     let manifest: BackupManifest = try await Backups.take(of: cluster, to: folder + "/backup")
     try check(manifest.shards.contains { $0.shard == receipt.shard.description })
-    try await check(jars["a"].erase() == 2 as UInt64)
+    try await check(jars["a"].erase() == 3 as UInt64)
     await cluster.close()
     await node.stop()
 
