@@ -1,5 +1,7 @@
-import HoldfastSimulator
+import HoldfastPrimitives
 import Testing
+
+@testable import HoldfastSimulator
 
 @Suite struct SimulationTests {
     @Test(arguments: [1, 2, 3] as [UInt64])
@@ -20,6 +22,48 @@ import Testing
 
     @Test func `another seed gives another run`() {
         #expect(Simulation(seed: 5).run().digest != Simulation(seed: 6).run().digest)
+    }
+
+    @Test(arguments: [1, 2, 3] as [UInt64])
+    func `a new fault changes no run in which it is off`(seed: UInt64) {
+        let simulation = Simulation(seed: seed)
+        let on = simulation.scenario.faults.map(\.fault)
+        #expect(on.count < simulation.scenario.possibleFaults.count)
+        let digest = simulation.run().digest
+        #expect(Simulation(seed: seed, faults: on.reversed()).run().digest == digest)
+        #expect(Simulation(seed: seed, faults: []).run().digest != digest)
+    }
+
+    @Test func `whether a fault is on, when it strikes and what it draws depend on no other fault`() {
+        var seen: Set<SimulatedFault> = []
+        for seed in 1...50 as ClosedRange<UInt64> {
+            for load in [Scenario.Load.counters, .twoVersions] {
+                let together = Scenario(seed: seed, load: load).faults
+                #expect(Set(together.map(\.generator)).count == together.count)
+                for planned in together {
+                    let alone = Scenario(seed: seed, load: load, faults: [planned.fault]).faults.first
+                    #expect(alone?.times == planned.times && alone?.generator == planned.generator)
+                    seen.insert(planned.fault)
+                }
+            }
+        }
+        #expect(seen == Set(SimulatedFault.allCases))
+    }
+
+    @Test func `a fault's choices leave the run's generator alone`() {
+        let simulation = Simulation(seed: 1)
+        let before = simulation.generator
+        let numbers = (0..<2).map { _ in simulation.drawing(for: .lostWrite) { simulation.generator.next() } }
+        #expect(numbers[0] != numbers[1])
+        #expect(simulation.generator == before)
+    }
+
+    @Test func `readers are told the committed log, without a gap, and come to its end`() {
+        for seed in 1...25 as ClosedRange<UInt64> {
+            let report = Simulation(seed: seed, readers: 2).run()
+            #expect(report.violation == nil, "seed \(seed), with 2 readers")
+            #expect(report.eventsFollowed > 0, "seed \(seed)")
+        }
     }
 
     @Test func `a short campaign commits, judges and provokes`() {

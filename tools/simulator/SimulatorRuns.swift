@@ -5,80 +5,91 @@ import HoldfastSimulator
 /// rule, every state of a small group. People use `holdfast simulate`.
 @main
 struct SimulatorRuns {
+    private static let usage = """
+        usage: SimulatorRuns MODE
+          seeds COUNT [FROM]    runs with counters; `trace SEED` prints one
+          purses COUNT [FROM]   runs with messages, timers and two code versions; `purse SEED` prints one
+          exhaustive DEPTH      visits every state of a small group
+          mutations             lists the mutations and their recorded seeds
+          mutation NAME SEED    fails unless the seed notices the mutation
+          control NAME SEED     fails unless the same run passes without the mutation
+          find NAME FROM COUNT [FAULT...]
+                                tries COUNT seeds that have the mutation's faults, or these, until one notices it
+        """
+
     static func main() {
-        let arguments = Array(CommandLine.arguments.dropFirst())
-        let number = arguments.count > 1 ? Int(arguments[1]) : nil
-        switch (arguments.first, arguments.count) {
-        case ("seeds", 2): if let number { seeds(number) }
-        case ("purses", 2): if let number { seeds(number, load: .purses) }
-        case ("purse", 2):
-            if let number {
-                print(Simulation(seed: UInt64(number), load: .purses, trace: { print($0) }).run().violation ?? "fine");
-                exit(0)
-            }
-        case ("mutations", 1):
-            for mutation in Mutation.all { print(mutation.name, mutation.seed) }
-            exit(0)
-        case ("mutation", 2): if let mutation = Mutation.named(arguments[1]) { broken(mutation) }
-        case ("exhaustive", 2): if let number { exhaustive(depth: number) }
-        case ("find", 4):
-            if let mutation = Mutation.named(arguments[1]), let first = UInt64(arguments[2]),
-                let count = UInt64(arguments[3])
-            {
-                find(mutation, from: first, count)
-            }
-        case ("trace", 2):
-            if let number {
-                print(Simulation(seed: UInt64(number), trace: { print($0) }).run().violation ?? "fine"); exit(0)
-            }
-        default: break
+        var words = CommandLine.arguments.dropFirst()
+        func next<Value>(_ parse: (String) -> Value?) -> Value {
+            guard let value = words.popFirst().flatMap(parse) else { end(usage, code: 64) }
+            return value
         }
-        end(
-            "usage: SimulatorRuns seeds COUNT | purses COUNT | purse SEED | mutations | mutation NAME | find NAME FROM COUNT | trace SEED | exhaustive DEPTH",
-            code: 64)
+        func number() -> UInt64 { UInt64(next { UInt32($0) }) }
+
+        switch words.popFirst() {
+        case "seeds": seeds(number(), from: words.isEmpty ? 1 : number(), load: nil)
+        case "purses": seeds(number(), from: words.isEmpty ? 1 : number(), load: .purses)
+        case "trace": expectPass(Simulation(seed: number(), trace: say))
+        case "purse": expectPass(Simulation(seed: number(), load: .purses, trace: say))
+        case "exhaustive": exhaustive(depth: Int(number()))
+        case "mutations": for mutation in Mutation.all { say("\(mutation.name) \(mutation.seed)") }
+        case "mutation": expectNoticed(next(Mutation.named), seed: number())
+        case "control":
+            let load = next(Mutation.named).load
+            expectPass(Simulation(seed: number(), load: load))
+        case "find":
+            var mutation = next(Mutation.named)
+            let (first, count) = (number(), number())
+            if !words.isEmpty { mutation.faults = words.indices.map { _ in next(SimulatedFault.init) } }
+            find(mutation, from: first, count: Int(count))
+        default: end(usage, code: 64)
+        }
     }
 
-    private static func seeds(_ count: Int, load: AuthorLoad? = nil) {
+    private static func seeds(_ count: UInt64, from first: UInt64, load: AuthorLoad?) {
         var campaign = Campaign()
         let start = ContinuousClock.now
-        for seed in 1...UInt64(count) {
+        for seed in first..<first + count {
             // The last of them is the one that an assertion of the core has ended.
             FileHandle.standardError.write(Data("\rseed \(seed) ".utf8))
             let report = Simulation(seed: seed, load: load).run()
             campaign.add(report)
             let again = load == nil ? "holdfast simulate --seed \(seed) --verbose" : "SimulatorRuns purse \(seed)"
-            if let violation = report.violation { print("\nseed \(seed): \(violation)\n  again: \(again)") }
+            if let violation = report.violation { say("\nseed \(seed): \(violation)\n  again: \(again)") }
         }
         let seconds = max((ContinuousClock.now - start) / .seconds(1), 0.001)
-        print("\n\(count) runs in \(Int(seconds)) s, \(Int(Double(count) / seconds)) a second")
-        for line in campaign.lines { print(line) }
-        // What is claimed, is claimed of counters.
+        say("\n\(count) runs in \(Int(seconds)) s, \(Int(Double(count) / seconds)) a second")
+        for line in campaign.lines { say(line) }
+        // Some hazards are only counted with counters.
         guard load == nil else { exit(campaign.failures.isEmpty ? 0 : 1) }
         if !campaign.blindSpots.isEmpty, campaign.runs >= Campaign.runsForHazards {
-            print("never provoked: \(campaign.blindSpots)")
+            say("never provoked: \(campaign.blindSpots)")
         }
         exit(campaign.passed ? 0 : 1)
     }
 
-    /// Exit code 0: the seed that is known to show it has shown it. An assertion of the core ends the process, and has
-    /// noticed as well.
-    private static func broken(_ mutation: Mutation) {
-        guard let violation = Simulation(seed: mutation.seed, mutation: mutation).run().violation else {
-            end("seed \(mutation.seed) does not show any more that a rule is broken: \(mutation.rule)", code: 1)
-        }
-        print("\(mutation.name): \(violation)")
-        exit(0)
+    private static func expectPass(_ simulation: Simulation) {
+        if let violation = simulation.run().violation { end("seed \(simulation.seed): \(violation)", code: 1) }
     }
 
-    /// The first seed that shows it; looked for again whenever the simulator has changed.
-    private static func find(_ mutation: Mutation, from first: UInt64, _ count: UInt64) {
-        for seed in first..<first + count {
-            FileHandle.standardError.write(Data("\rseed \(seed) ".utf8))
-            guard let violation = Simulation(seed: seed, mutation: mutation).run().violation else { continue }
-            print("\n\(mutation.name): seed \(seed): \(violation)")
-            exit(0)
+    /// An assertion of the core may notice first, and ends the process by a signal.
+    private static func expectNoticed(_ mutation: Mutation, seed: UInt64) {
+        guard let violation = Simulation(seed: seed, mutation: mutation).run().violation else {
+            end("seed \(seed) does not notice that this rule is broken: \(mutation.rule)", code: 1)
         }
-        end("no seed of \(count) shows that a rule is broken: \(mutation.rule)", code: 1)
+        say("\(mutation.name): \(violation)")
+    }
+
+    /// Prints each seed before its run, so the last line has the one that noticed, also after a trap.
+    private static func find(_ mutation: Mutation, from first: UInt64, count: Int) {
+        var left = count
+        // The bound ends a search for faults that no seed has.
+        for seed in first..<first + 50_000_000 where mutation.isSuited(by: seed) {
+            guard left > 0 else { break }
+            left -= 1
+            say("\(seed)")
+            if Simulation(seed: seed, mutation: mutation).run().violation != nil { return }
+        }
+        end("none of \(count - left) seeds notices that this rule is broken: \(mutation.rule)", code: 1)
     }
 
     private static func exhaustive(depth: Int) {
@@ -86,12 +97,14 @@ struct SimulatorRuns {
         bounds.depth = depth
         var check = ExhaustiveCheck(bounds)
         check.run()
-        print(
+        say(
             "\(check.states) states of a small group, \(check.steps) steps, \(check.committing) states with something committed, "
                 + "\(check.reelecting) with leaders of several terms")
         if let violation = check.violation { end(violation, code: 1) }
-        exit(0)
     }
+
+    /// Unbuffered, so that a trap loses nothing.
+    private static func say(_ line: String) { FileHandle.standardOutput.write(Data((line + "\n").utf8)) }
 
     private static func end(_ message: String, code: Int32) -> Never {
         FileHandle.standardError.write(Data((message + "\n").utf8))

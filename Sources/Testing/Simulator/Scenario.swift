@@ -6,6 +6,22 @@ internal import HoldfastShards
 
 /// The choices of a seed: the cluster's size, its load, its faults and their rates.
 struct Scenario {
+    enum Load {
+        case counters, oneVersion, twoVersions
+
+        init(_ load: AuthorLoad?) { self = load.map { $0.older == nil ? .oneVersion : .twoVersions } ?? .counters }
+    }
+
+    /// A fault that is on.
+    struct PlannedFault {
+        var fault: SimulatedFault
+        /// When it strikes, from the beginning of the run.
+        var times: [Span]
+        var generator: RandomGenerator
+    }
+
+    /// Draws everything that belongs to no fault.
+    var generator: RandomGenerator
     var nodes: Int
     var shards: Int
     var callers: Int
@@ -17,7 +33,9 @@ struct Scenario {
     /// The average time between two faults.
     var gap: Span
     var settings = EngineSettings()
-    var faults: [SimulatedFault] = []
+    /// The faults that work with the load.
+    var possibleFaults: [SimulatedFault]
+    var faults: [PlannedFault] = []
 
     // How many of 1,000 frames are lost or duplicated.
     var dropped = 0
@@ -25,7 +43,6 @@ struct Scenario {
     /// The longest delay of a frame or a batch.
     var frameDelay: Span = .milliseconds(1)
     var diskDelay: Span = .milliseconds(2)
-    var isReordering = false
     /// The longest pause of a caller between two operations.
     var thinkTime: Span = .milliseconds(120)
     /// The percentage of reads.
@@ -35,60 +52,94 @@ struct Scenario {
     /// Whether all nodes crash at the end, so that the last reads come from the disks.
     var endsWithRestart = false
 
-    init(using generator: inout RandomGenerator) {
-        nodes = Self.pick([3, 3, 3, 4, 4, 5, 5, 6, 7], &generator)
+    /// Whether unread events are retained, if the feed has readers.
+    var retainsUnread = false
+
+    init(seed: UInt64, load: Load, faults known: [SimulatedFault] = SimulatedFault.allCases) {
+        generator = RandomGenerator(seed: seed, name: "run")
+        possibleFaults = known.filter { ($0.definition.load ?? load) == load }
+        nodes = generator.pick([3, 3, 3, 4, 4, 5, 5, 6, 7])
         shards = Int.random(in: 1...3, using: &generator)
         callers = Int.random(in: 3...6, using: &generator)
         entities = Int.random(in: 1...4, using: &generator)
-        replication = Self.pick([nil, nil, nil, 5, 2], &generator)
-        chaos = generator.span(in: .milliseconds(3_000)..<Span.milliseconds(5_500))
-        gap = generator.span(in: .milliseconds(150)..<Span.milliseconds(900))
-        faults = SimulatedFault.allCases.filter { _ in Int.random(in: 0..<100, using: &generator) < 40 }
-        drawNetwork(&generator)
-        drawSettings(&generator)
-        thinkTime = generator.span(in: .milliseconds(20)..<Span.milliseconds(200))
+        replication = generator.pick([nil, nil, nil, 5, 2])
+        chaos = generator.milliseconds(3_000, 5_500)
+        gap = generator.milliseconds(150, 900)
+        drawSettings()
+        thinkTime = generator.milliseconds(20, 200)
         reads = Int.random(in: 5...45, using: &generator)
         endsWithRestart = Int.random(in: 0..<4, using: &generator) == 0
+        retainsUnread = generator.pick([false, true])
+        for fault in possibleFaults.sorted(by: { $0.rawValue < $1.rawValue }) { plan(fault, seed: seed) }
     }
 
-    private mutating func drawNetwork(_ generator: inout RandomGenerator) {
-        if faults.contains(.drop) { dropped = Int.random(in: 1...60, using: &generator) }
-        if faults.contains(.double) { doubled = Int.random(in: 1...60, using: &generator) }
-        if faults.contains(.delay) { frameDelay = generator.span(in: .milliseconds(1)..<Span.milliseconds(40)) }
-        isReordering = faults.contains(.reorder)
-        if faults.contains(.slowDisk) { diskDelay = generator.span(in: .milliseconds(2)..<Span.milliseconds(60)) }
-        if faults.contains(.clockJump) { skew = generator.span(in: .milliseconds(1)..<Span.seconds(3_600)) }
+    func has(_ fault: SimulatedFault) -> Bool { faults.contains { $0.fault == fault } }
+
+    var summary: String {
+        "\(nodes) nodes, \(shards) shards, \(callers) callers of \(entities) entities, \(chaos.milliseconds) ms, faults: "
+            + faults.map(\.fault.rawValue).joined(separator: ", ")
+    }
+
+    private mutating func plan(_ fault: SimulatedFault, seed: UInt64) {
+        let definition = fault.definition
+        var own = RandomGenerator(seed: seed, name: fault.rawValue)
+        guard own.chance(definition.percent, of: 100) else { return }
+        definition.prepare?(&self, &own)
+        var times: [Span] = []
+        var time = own.milliseconds(400, 1_200)
+        while definition.strike != nil, time < chaos {
+            // About ten faults are on. Their actual number must not count, or they would depend on each other.
+            if own.chance(1, of: 10) { times.append(time) }
+            time = time + own.span(in: gap / 4..<gap * 2)
+        }
+        faults.append(PlannedFault(fault: fault, times: times, generator: own))
+    }
+
+    mutating func compareStatesOften() {
+        settings.comparisonInterval = .milliseconds(400)
+        settings.comparisonPatience = .milliseconds(1_500)
+        // A state can only be rebuilt from all of its events.
+        settings.retainedEntries = nil
     }
 
     /// Shorter times and smaller tables than in production, so that a short run reaches limits.
-    private mutating func drawSettings(_ generator: inout RandomGenerator) {
+    private mutating func drawSettings() {
         settings.requestTimeout = .milliseconds(1_500)
         settings.plan.aliveWithin = .milliseconds(400)
         settings.plan.downAfter = .milliseconds(1_200)
         settings.plan.replaceAfter = .milliseconds(3_000)
         settings.plan.steadyAfter = .milliseconds(300)
         settings.plan.orderPatience = .milliseconds(1_000)
-        settings.checkpointEntries = Self.pick([5, 20, 100, 100_000], &generator)
+        settings.checkpointEntries = generator.pick([5, 20, 100, 100_000])
         settings.checkpointInterval = .seconds(3)
-        settings.shard.cleanEntitiesMax = Self.pick([1, 2, 1_024], &generator)
-        settings.shard.cachedKeysMax = Self.pick([1, 4_096], &generator)
-        settings.shard.memory.sessionsMax = Self.pick([1, 2, 3, 10_000], &generator)
-        settings.shard.memory.keysPerBucket = Self.pick([2, 4_096], &generator)
-        settings.raft.appendEntriesMax = Self.pick([1, 3, 1_024], &generator)
-        settings.raft.windowBytesMax = Self.pick([0, 400, 1 << 20], &generator)
-        settings.raft.promotionLagMax = Self.pick([0, 8, 1_024], &generator)
-        settings.retainedEntries = Self.pick([nil, nil, 0, 10], &generator)
+        settings.shard.cleanEntitiesMax = generator.pick([1, 2, 1_024])
+        settings.shard.cachedKeysMax = generator.pick([1, 4_096])
+        settings.shard.memory.sessionsMax = generator.pick([1, 2, 3, 10_000])
+        settings.shard.memory.keysPerBucket = generator.pick([2, 4_096])
+        settings.raft.appendEntriesMax = generator.pick([1, 3, 1_024])
+        settings.raft.windowBytesMax = generator.pick([0, 400, 1 << 20])
+        settings.raft.promotionLagMax = generator.pick([0, 8, 1_024])
+        settings.retainedEntries = generator.pick([nil, nil, 0, 10])
         settings.unreadEntriesMax = 0
-        settings.checkpointPieceBytes = Self.pick([64, 256 << 10], &generator)
+        settings.checkpointPieceBytes = generator.pick([64, 256 << 10])
         settings.checkpointRowsPerBatch = 2
-        settings.checkpointWindowBytes = Self.pick([64, 1 << 20], &generator)
+        settings.checkpointWindowBytes = generator.pick([64, 1 << 20])
         settings.checkpointPatience = .milliseconds(1_000)
         settings.diskPatience = .milliseconds(300)
         settings.impairmentInterval = .milliseconds(200)
-        settings.raft.inFlightMessagesMax = Self.pick([1, 64], &generator)
+        settings.raft.inFlightMessagesMax = generator.pick([1, 64])
     }
 
-    private static func pick<Choice>(_ choices: [Choice], _ generator: inout RandomGenerator) -> Choice {
-        choices[Int.random(in: 0..<choices.count, using: &generator)]
+}
+
+extension RandomGenerator {
+    fileprivate init(seed: UInt64, name: String) { self.init(seed: Checksum.xxh64(Array(name.utf8), seed: seed)) }
+
+    mutating func chance(_ count: Int, of total: Int) -> Bool { Int.random(in: 0..<total, using: &self) < count }
+
+    mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[Int.random(in: choices.indices, using: &self)] }
+
+    mutating func milliseconds(_ low: Int64, _ high: Int64) -> Span {
+        span(in: .milliseconds(low)..<Span.milliseconds(high))
     }
 }

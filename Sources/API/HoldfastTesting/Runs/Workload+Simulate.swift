@@ -56,7 +56,7 @@ public struct SimulationSummary: Hashable, Sendable {
         runs = campaign.runs
         operations = campaign.operations
         committed = campaign.committed
-        faults = Dictionary(uniqueKeysWithValues: SimulatedFault.allCases.map { ($0.rawValue, campaign.tally[$0]) })
+        faults = Dictionary(uniqueKeysWithValues: campaign.tally.faults.map { ($0.rawValue, campaign.tally[$0]) })
     }
 }
 

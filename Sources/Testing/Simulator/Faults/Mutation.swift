@@ -5,18 +5,33 @@ public struct Mutation: Sendable {
     public var name: String
     /// The unbroken rule.
     public var rule: String
-    /// A seed whose run notices the broken rule.
+    /// A seed whose run notices the broken rule. `tools/simulate --find-seeds` keeps it up to date.
     public var seed: UInt64
     let broken: BrokenRules
-    /// Whether it is noticed only if entities send each other messages.
-    let needsPurses: Bool
+    /// Faults that make a run likely to notice it. One that is listed twice should strike twice.
+    public var faults: [SimulatedFault]
+    /// The load that it needs, if not counters.
+    public let load: AuthorLoad?
 
-    init(_ name: String, _ broken: BrokenRules, _ seed: UInt64, _ rule: String, needsPurses: Bool = false) {
-        self.needsPurses = needsPurses
+    private init(
+        _ name: String, _ broken: BrokenRules, _ seed: UInt64, _ rule: String, faults: [SimulatedFault] = [],
+        load: AuthorLoad? = nil
+    ) {
+        self.faults = faults
+        self.load = load
         self.name = name
         self.seed = seed
         self.broken = broken
         self.rule = rule
+    }
+
+    /// Whether a seed has `faults`. Costs far less than its run.
+    public func isSuited(by seed: UInt64) -> Bool {
+        let planned = Scenario(seed: seed, load: Scenario.Load(load)).faults
+        return faults.allSatisfy { fault in
+            guard let times = planned.first(where: { $0.fault == fault })?.times else { return false }
+            return fault.definition.strike == nil || times.count >= faults.count { $0 == fault }
+        }
     }
 
     public static func named(_ name: String) -> Mutation? { all.first { $0.name == name } }
@@ -35,13 +50,16 @@ public struct Mutation: Sendable {
         Mutation(
             "commit-old-term", .commitOldTermByCount, 19,
             "an earlier term's entry commits only through one of the leader's own"),
-        Mutation("read-without-round", .readWithoutRound, 371, "a read waits until a quorum confirms the leader"),
         Mutation(
-            "read-by-old-round", .readByOldRound, 307, "only answers to a round begun after the read count for it"),
+            "read-without-round", .readWithoutRound, 371, "a read waits until a quorum confirms the leader",
+            faults: [.cutNode, .pause]),
+        Mutation(
+            "read-by-old-round", .readByOldRound, 307, "only answers to a round begun after the read count for it",
+            faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 1200,
-            "a leader answers once an entry of its own term is committed"),
-        Mutation("vote-twice", .voteTwice, 232, "one vote a term"),
+            "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
+        Mutation("vote-twice", .voteTwice, 232, "one vote a term", faults: [.crash, .delay]),
         Mutation("vote-for-shorter-log", .voteForShorterLog, 33, "no vote for a log that is less up to date"),
         Mutation("keep-divergent-tail", .keepDivergentTail, 6, "what contradicts the leader's log is cut off"),
         Mutation(
@@ -49,18 +67,22 @@ public struct Mutation: Sendable {
         Mutation("change-two-members", .changeTwoMembers, 42, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
-            "count-removed-leader", .countRemovedLeader, 63, "a leader that removes itself does not count its own copy"),
+            "count-removed-leader", .countRemovedLeader, 63, "a leader that removes itself does not count its own copy",
+            faults: [.leaderLeaves]),
         Mutation(
             "commit-beyond-match", .commitBeyondMatch, 1, "a follower commits only what it has as its leader has it"),
         Mutation("count-other-terms", .countOtherTerms, 19, "only answers of the leader's own term count"),
-        Mutation("follow-older-term", .followOlderTerm, 322, "nobody follows a leader of an older term"),
+        Mutation(
+            "follow-older-term", .followOlderTerm, 322, "nobody follows a leader of an older term",
+            faults: [.cutOneWay, .pause]),
         Mutation(
             "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that hears of a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 291, "a checkpoint holds the sessions and their replies"),
+            "forget-sessions", .forgetSessionsAtCheckpoint, 291, "a checkpoint holds the sessions and their replies",
+            faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 10, "a checkpoint holds the request keys and their replies"),
         Mutation(
             "execute-expired-session", .executeExpiredSession, 38, "a forgotten session is never taken for a new one"),
@@ -75,26 +97,38 @@ public struct Mutation: Sendable {
     ]
 
     private static let engine: [Mutation] = [
-        Mutation("call-it-not-committed", .calledNotCommitted, 251, "a lost proposal's outcome is unknown"),
+        Mutation(
+            "call-it-not-committed", .calledNotCommitted, 251, "a lost proposal's outcome is unknown",
+            faults: [.cutOneWay]),
         Mutation(
             "answer-by-index", .answerByIndexAlone, 43, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 619, "the number of a passed-on request is never used again"),
+            "reuse-forward-numbers", .reuseForwardNumbers, 619, "the number of a passed-on request is never used again",
+            faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 99, "a node that knows nobody answers those that dial it"),
         Mutation(
             "compare-start-counts", .compareStartCounts, 3,
-            "an old copy of a journal is known by its starts, and not by their number alone"),
-        Mutation("forget-peers", .forgetPeers, 2876, "a node that restarts still knows which processes it has met"),
-        Mutation("follow-old-directory", .followOldDirectory, 31, "a node acts on no older directory than it had"),
+            "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
+        Mutation(
+            "forget-peers", .forgetPeers, 2876, "a node that restarts still knows which processes it has met",
+            faults: [.oldImage, .oldImage]),
+        Mutation(
+            "follow-old-directory", .followOldDirectory, 31, "a node acts on no older directory than it had",
+            faults: [.move, .crash]),
         Mutation(
             "give-up-while-member", .giveUpWhileMember, 22,
             "a replica is given up only when its group went on without it"),
-        Mutation("born-again", .bornAgain, 63, "a replica that was given up is not born again with its first members"),
+        Mutation(
+            "born-again", .bornAgain, 63, "a replica that was given up is not born again with its first members",
+            faults: [.move, .move]),
         Mutation(
             "forget-promise", .forgetPromise, 63,
-            "a replica that comes back votes for no log without what its predecessor acknowledged"),
-        Mutation("forget-tombstone", .forgetTombstone, 63, "what a given-up replica voted is remembered"),
-        Mutation("ignore-full-disk", .ignoreFullDisk, 7, "a full disk takes no new command"),
+            "a replica that comes back votes for no log without what its predecessor acknowledged",
+            faults: [.move, .move]),
+        Mutation(
+            "forget-tombstone", .forgetTombstone, 63, "what a given-up replica voted is remembered",
+            faults: [.move, .move]),
+        Mutation("ignore-full-disk", .ignoreFullDisk, 7, "a full disk takes no new command", faults: [.fullDisks]),
         Mutation(
             "obey-unsafe-orders", .obeyUnsafeOrders, 1,
             "members change only while enough others are alive and caught up"),
@@ -103,7 +137,7 @@ public struct Mutation: Sendable {
             "a request in a silent node's hands follows its shard to the next owner"),
         Mutation(
             "trust-after-reroute", .trustAfterReroute, 2619,
-            "nothing is said not to have happened while another node has a copy of it"),
+            "nothing is said not to have happened while another node has a copy of it", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
         Mutation("drop-truncation", .dropTruncation, 6, "a cut log is cut on disk as well"),
@@ -111,45 +145,56 @@ public struct Mutation: Sendable {
 
     private static let executions: [Mutation] = [
         Mutation(
-            "ignore-suspects", .ignoreSuspects, 10, "what a process may have crashed of is tried before it is executed"),
-        Mutation("condemn-without-proof", .condemnWithoutProof, 198, "a copy that somebody killed proves nothing"),
+            "ignore-suspects", .ignoreSuspects, 10, "what a process may have crashed of is tried before it is executed",
+            faults: [.poison]),
+        Mutation(
+            "condemn-without-proof", .condemnWithoutProof, 198, "a copy that somebody killed proves nothing",
+            faults: [.poison]),
     ]
 
     private static let work: [Mutation] = [
         Mutation(
             "forget-work", .forgetWork, 28, "a checkpoint holds messages, timers and effects that are not done",
-            needsPurses: true),
+            faults: [.crashAll],
+            load: .purses),
         Mutation(
-            "forget-lanes", .forgetLanes, 106, "a checkpoint holds what was taken of other shards", needsPurses: true),
-        Mutation("send-unnumbered", .sendUnnumbered, 10, "a message has one number in all attempts", needsPurses: true),
+            "forget-lanes", .forgetLanes, 106, "a checkpoint holds what was taken of other shards", faults: [.crashAll],
+            load: .purses),
+        Mutation("send-unnumbered", .sendUnnumbered, 10, "a message has one number in all attempts", load: .purses),
         Mutation(
             "follow-up-apart", .followUpApart, 1, "what follows on an answer completes the message in the same entry",
-            needsPurses: true),
+            load: .purses),
         Mutation(
             "acknowledge-early", .acknowledgeEarly, 15,
-            "a receiver forgets what it said only once its sender has completed it", needsPurses: true),
+            "a receiver forgets what it said only once its sender has completed it", load: .purses),
         Mutation(
             "send-all-at-once", .sendAllAtOnce, 67, "messages of one entity to another arrive in order",
-            needsPurses: true),
+            load: .purses),
         Mutation(
-            "use-foreign-state", .useForeignState, 7, "a state that other code has made is not used", needsPurses: true),
+            "use-foreign-state", .useForeignState, 7, "a state that other code has made is not used", load: .purses),
         Mutation(
             "serve-any-version", .serveAnyVersion, 5, "one version of a kind's code serves a shard at a time",
-            needsPurses: true),
+            load: .purses),
         Mutation(
             "trust-states", .trustStates, 31, "replicas that come to different states are found and repaired",
-            needsPurses: true),
+            faults: [.wrongState],
+            load: .purses),
         Mutation(
             "decide-behind-activation", .decideBehindActivation, 33,
-            "older code decides nothing behind the entry that activates newer", needsPurses: true),
+            "older code decides nothing behind the entry that activates newer", faults: [.earlyActivation],
+            load: .purses),
     ]
 
     private static let journal: [Mutation] = [
         Mutation("report-before-flush", .reportBeforeFlush, 1, "a batch is reported when it is flushed"),
-        Mutation("keep-torn-batch", .keepTornBatch, 99, "a batch is there as a whole or not at all"),
         Mutation(
-            "go-on-after-write-error", .goOnAfterWriteError, 64, "after an error of write or flush the process ends"),
-        Mutation("skip-checksums", .skipChecksums, 92, "what is read is verified"),
-        Mutation("accept-old-image", .acceptOldImage, 3, "an old copy of a journal is turned away"),
+            "keep-torn-batch", .keepTornBatch, 99, "a batch is there as a whole or not at all",
+            faults: [.crashAll, .slowDisk]),
+        Mutation(
+            "go-on-after-write-error", .goOnAfterWriteError, 64, "after an error of write or flush the process ends",
+            faults: [.writeError, .crashAll]),
+        Mutation("skip-checksums", .skipChecksums, 92, "what is read is verified", faults: [.flippedBit]),
+        Mutation(
+            "accept-old-image", .acceptOldImage, 3, "an old copy of a journal is turned away", faults: [.oldImage]),
     ]
 }

@@ -1,4 +1,10 @@
-/// A fault of the simulator. Each seed chooses some of them and their rates.
+internal import HoldfastEngine
+internal import HoldfastPrimitives
+
+/// A fault of the simulator. To add one, give it a case and a `definition`.
+///
+/// Each fault has a generator of its own, derived from the seed and its name. That decides whether it is on, when it
+/// strikes and what it chooses, so a new fault changes no run in which it is off.
 public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     // The network, frame by frame.
     case drop, double, delay, reorder
@@ -19,6 +25,8 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     case powerOff = "power-off"
     case terminate
     case pause
+    /// Turns end early, so that new requests wait or are refused.
+    case busy
     // Disks.
     case lostWrite = "lost-write"
     case writeError = "write-error"
@@ -35,88 +43,72 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     case join, leave, move
     /// A leader removes itself from its group.
     case leaderLeaves = "leader-leaves"
-}
+    // An application's code.
+    /// A command or query crashes the process that executes it.
+    case poison
+    /// One replica's state differs from its events, as after a flipped bit in memory.
+    case wrongState = "wrong-state"
+    /// The newest version is activated before most nodes run it.
+    case earlyActivation = "early-activation"
+    /// The older program does not have the kind at all.
+    case unknownKind = "unknown-kind"
 
-/// What a run did to its cluster, and which hazards came of it.
-public struct Tally: Hashable, Sendable {
-    public private(set) var faults = [Int](repeating: 0, count: SimulatedFault.allCases.count)
-    public private(set) var hazards = [Int](repeating: 0, count: Hazard.allCases.count)
-
-    public init() {}
-
-    mutating func note(_ fault: SimulatedFault) { faults[Self.faultPosition[fault]!] += 1 }
-    mutating func note(hazard: Hazard) { hazards[Self.hazardPosition[hazard]!] += 1 }
-
-    mutating func add(_ other: Tally) {
-        for offset in faults.indices { faults[offset] += other.faults[offset] }
-        for offset in hazards.indices { hazards[offset] += other.hazards[offset] }
+    /// How a fault comes about. Code that asks `Scenario.has` instead draws within `Simulation.drawing(for:)`.
+    struct Definition {
+        /// The share of runs in which it is on.
+        var percent = 40
+        /// The only load that it works with; nil for any.
+        var load: Scenario.Load?
+        /// Changes the scenario.
+        var prepare: ((inout Scenario, inout RandomGenerator) -> Void)?
+        /// Runs once, when the cluster is founded.
+        var start: ((Simulation) -> Void)?
+        /// Runs at random times, and returns whether to count the fault now.
+        var strike: ((Simulation) -> Bool)?
     }
 
-    public subscript(fault: SimulatedFault) -> Int { faults[Self.faultPosition[fault]!] }
-    public subscript(hazard hazard: Hazard) -> Int { hazards[Self.hazardPosition[hazard]!] }
-
-    private static let faultPosition = Dictionary(
-        uniqueKeysWithValues: SimulatedFault.allCases.enumerated().map { ($0.element, $0.offset) })
-    private static let hazardPosition = Dictionary(
-        uniqueKeysWithValues: Hazard.allCases.enumerated().map { ($0.element, $0.offset) })
-}
-
-/// A hazard that the simulator provokes, by its name in `docs/internals/testing.md`.
-public enum Hazard: String, CaseIterable, Hashable, Sendable {
-    case durableFirst = "durable-first"
-    case olderTerms = "older-terms"
-    case membership
-    case removedServer = "removed-server"
-    case partialPartition = "partial-partition"
-    case staleLeader = "stale-leader"
-    case dirtyRead = "dirty-read"
-    case divergentTail = "divergent-tail"
-    case staleMessage = "stale-message"
-    case snapshot
-    case handoff
-    case pendingOriginal = "pending-original"
-    case lostIDs = "lost-ids"
-    case expiredIDs = "expired-ids"
-    case reusedID = "reused-id"
-    case flushError = "flush-error"
-    case silentCorruption = "silent-corruption"
-    case amnesia
-    case fullDisk = "full-disk"
-    case outsideReader = "outside-reader"
-    case clocks
-    case pauses
-    case floods
-    case manyGroups = "many-groups"
-    case trappingCode = "trapping-code"
-
-    /// What exactly is counted.
-    public var counted: String {
+    var definition: Definition {
         switch self {
-        case .durableFirst: "crashes that lost a term, a vote or entries on their way to the disk"
-        case .olderTerms: "leaders that began with entries of older terms not known to be committed"
-        case .membership: "changes of a group's members"
-        case .removedServer: "replicas given up whose node was given the group again; removed nodes that sent messages"
-        case .partialPartition: "one-way and partial network cuts"
-        case .staleLeader: "reads sent to a leader while another led in a newer term"
-        case .dirtyRead: "answers decided on a node with entries not yet committed"
-        case .divergentTail: "divergent log tails truncated"
-        case .staleMessage: "frames duplicated, reordered, or of an older connection"
-        case .snapshot: "checkpoints installed in place of entries"
-        case .handoff: "leaders that stepped down, alive, with entries not yet committed"
-        case .pendingOriginal: "retries that found their original in the log and not yet committed"
-        case .lostIDs: "retries answered by another leader than the one that executed them"
-        case .expiredIDs: "requests of forgotten sessions"
-        case .reusedID: "request ids used again with another payload"
-        case .flushError: "errors of write or flush"
-        case .silentCorruption: "damaged journals detected"
-        case .amnesia: "old copies of a journal started"
-        case .fullDisk: "disks that were full"
-        case .outsideReader: "files locked by another process"
-        case .clocks: "wall clocks that jumped or differed"
-        case .pauses: "pauses longer than half an election time-out"
-        case .floods: "requests refused because of overload"
-        case .manyGroups: "groups that became idle"
-        case .trappingCode: "requests refused because executing them crashes processes"
+        case .drop: Definition(prepare: { $0.dropped = Int.random(in: 1...60, using: &$1) })
+        case .double: Definition(prepare: { $0.doubled = Int.random(in: 1...60, using: &$1) })
+        case .delay: Definition(prepare: { $0.frameDelay = $1.milliseconds(1, 40) })
+        case .reorder, .staleFrame: Definition()
+        case .cutNode: Definition(strike: { $0.strikeLinks($0.cutOff) })
+        case .cutOneWay: Definition(strike: { $0.strikeLinks($0.cutOneWay) })
+        case .cutPartial: Definition(strike: { $0.strikeLinks($0.cutOneLink) })
+        case .cutHalves: Definition(strike: { $0.cutHalves() })
+        case .cutAll: Definition(strike: { $0.cutAll() })
+        case .reset: Definition(strike: { $0.strikeLinks($0.reset) })
+        case .crash: Definition(strike: { $0.strikeProcess($0.kill) })
+        case .crashAll: Definition(strike: { $0.killAll() })
+        case .powerOff: Definition(strike: { $0.strikeProcess($0.powerOff) })
+        case .terminate: Definition(strike: { $0.strikeProcess($0.terminate) })
+        case .pause: Definition(strike: { $0.strikeProcess($0.pause) })
+        case .busy: Definition(percent: 12)
+        case .lostWrite: Definition(percent: 100)
+        case .writeError: Definition(strike: { $0.strikeDisk($0.failNextWrite) })
+        case .flippedBit: Definition(strike: { $0.strikeDisk($0.flipBit) })
+        case .oldImage: Definition(strike: { $0.strikeDisk($0.copyDisk) })
+        case .slowDisk: Definition(prepare: { $0.diskDelay = $1.milliseconds(2, 60) }, start: { $0.tally.note(self) })
+        case .fullDisk: Definition(strike: { run in run.strikeDisk { run.fill([$0]) } })
+        case .fullDisks: Definition(strike: { $0.fill($0.hosts) })
+        case .lockedDisk: Definition(strike: { $0.strikeDisk($0.lockDisk) })
+        case .clockJump:
+            Definition(prepare: { $0.skew = $1.milliseconds(1, 3_600_000) }, strike: { $0.strikeProcess($0.stepClock) })
+        case .join: Definition(strike: { $0.addMember() })
+        case .leave: Definition(strike: { $0.removeMember() })
+        case .move: Definition(strike: { $0.moveShard() })
+        case .leaderLeaves: Definition(strike: { $0.removeLeader() })
+        case .poison: Definition(percent: 25, load: .counters, start: { $0.startPoisons() })
+        case .wrongState:
+            Definition(
+                percent: 15, load: .twoVersions, prepare: { scenario, _ in scenario.compareStatesOften() },
+                start: { $0.continueFault(after: $0.span(2_000, 2_800)) { $0.corruptState() } })
+        case .earlyActivation:
+            Definition(
+                percent: 15, load: .twoVersions,
+                start: { $0.continueFault(after: $0.span(1_500, 2_500)) { $0.activateEarly() } })
+        case .unknownKind: Definition(percent: 20, load: .twoVersions)
         }
     }
 }

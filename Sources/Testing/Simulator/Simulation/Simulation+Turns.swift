@@ -21,7 +21,7 @@ extension Simulation {
     }
 
     func flush(_ host: SimulatedHost, _ engine: Engine) {
-        if let doom = host.doom { return crash(host, of: doom) }
+        if let fatalExecution = host.fatalExecution { return crash(host, of: fatalExecution) }
         var outputs = EngineOutputs()
         engine.flush(into: &outputs)
         mix(UInt64(bitPattern: now.nanoseconds), UInt64(host.number))
@@ -65,45 +65,46 @@ extension Simulation {
             }
         }
         for item in outputs.localResponses { answered(item.token, item.response, by: host) }
-        for run in outputs.effects { post(.effect(host: host.number, start: host.starts, run), after: span(1, 80)) }
+        for run in outputs.effects { after(span(1, 80), in: host) { $0.effectEnded(host, run) } }
         for run in outputs.trials {
             for number in 0..<run.count { engine.rehearse(number, of: run) }
             guard poisons.isEmpty else {
-                post(.tried(host: host.number, start: host.starts, run), after: span(1, 30))
+                startTrial(run, on: host)
                 continue
             }
             engine.tried(run, .survived)
         }
         if !outputs.trials.isEmpty, poisons.isEmpty { flush(host, engine) }
-        if engine.hasBacklog, !host.isProceeding {
-            host.isProceeding = true
-            let isLong = Int.random(in: 0..<8, using: &busyness!) == 0
-            let slowest = isLong ? scenario.settings.backlogPatience * 2 : .milliseconds(20)
-            let delay = busyness!.span(in: Span(nanoseconds: 50_000)..<slowest)
-            post(.proceed(host: host.number, start: host.starts), after: delay)
+        if engine.hasBacklog, !host.isProceeding { drawing(for: .busy) { scheduleBacklog(of: host) } }
+    }
+
+    private func scheduleBacklog(of host: SimulatedHost) {
+        tally.note(.busy)
+        host.isProceeding = true
+        let slowest = chance(1, of: 8) ? scenario.settings.backlogPatience * 2 : .milliseconds(20)
+        after(generator.span(in: Span(nanoseconds: 50_000)..<slowest), in: host) { run in
+            host.isProceeding = false
+            run.turn(host) { $0.proceed() }
         }
     }
 
-    func proceed(_ host: SimulatedHost, _ start: UInt64, _ event: Event) {
-        guard host.starts == start, host.isRunning, !isHeld(host, event) else { return }
-        host.isProceeding = false
-        turn(host) { $0.proceed() }
-    }
-
     /// Handlers succeed, fail temporarily, or give up.
-    func effectEnded(_ host: SimulatedHost, _ start: UInt64, _ run: EngineOutputs.EffectRun, _ event: Event) {
-        guard host.starts == start, host.isRunning, !isHeld(host, event) else { return }
+    private func effectEnded(_ host: SimulatedHost, _ run: EngineOutputs.EffectRun) {
         let end: EffectEnd =
             chance(1, of: 4)
             ? .failed("not now", retryAfter: .milliseconds(20)) : chance(1, of: 8) ? .givenUp("no") : .done
         turn(host) { $0.effectEnded(run.group, run.work, end) }
     }
 
-    func tick(_ host: SimulatedHost, _ start: UInt64) {
+    func scheduleTick(of host: SimulatedHost, after span: Span) {
+        after(span) { [start = host.starts] in $0.tick(host, start) }
+    }
+
+    private func tick(_ host: SimulatedHost, _ start: UInt64) {
         guard host.starts == start, host.isRunning else { return }
         // A paused process has no ticks until it is resumed.
         guard !host.isPaused else { return }
-        post(.tick(host: host.number, start: start), after: scenario.settings.tickInterval)
+        scheduleTick(of: host, after: scenario.settings.tickInterval)
         dial(host)
         reportSpace(host)
         turn(host) { engine in
@@ -117,7 +118,9 @@ extension Simulation {
 
     private func diskDelay() -> Span {
         let slowest = isChaos ? scenario.diskDelay : .milliseconds(2)
-        return generator.span(in: Span(nanoseconds: 50_000)..<slowest + Span(nanoseconds: 100_000))
+        return drawing(for: .slowDisk) {
+            generator.span(in: Span(nanoseconds: 50_000)..<slowest + Span(nanoseconds: 100_000))
+        }
     }
 
     private func write(_ batch: WriteBatch, on host: SimulatedHost) {
@@ -127,7 +130,7 @@ extension Simulation {
             // The write takes some time, and a crash in that time loses it.
             if host.flushed == nil { host.flushed = host.disk }
             perform(batch, on: host)
-            unflushed(host)
+            after(span(1, 20)) { [start = host.starts] _ in if host.starts == start { host.flushed = nil } }
         }
         for operation in batch.operations {
             switch operation {
@@ -145,15 +148,11 @@ extension Simulation {
                         )
                     }
                 }
-                // A restart may then find a directory that does not know the group yet.
-                if isChaos, scenario.faults.contains(.crash), descriptor.configuration.voters.isEmpty, chance(1, of: 3)
-                {
-                    post(.strikeDown(host: host.number, start: host.starts), after: span(1, 250))
-                }
+                if descriptor.configuration.voters.isEmpty { maybeCrashAfterNewReplica(host) }
             default: break
             }
         }
-        post(.written(host: host.number, start: host.starts), after: max(diskDelay(), host.stuckUntil - now))
+        after(max(diskDelay(), host.stuckUntil - now), in: host) { $0.written(batch, on: host) }
     }
 
     /// A node that knows that its disk is full must not decide commands.
@@ -175,8 +174,7 @@ extension Simulation {
         for (group, seen) in host.seen.enumerated() { host.fullFloor![GroupID(UInt32(group))] = seen.lastIndex }
     }
 
-    func written(_ host: SimulatedHost, _ start: UInt64, _ event: Event) {
-        guard host.starts == start, let batch = host.writing, !isHeld(host, event) else { return }
+    private func written(_ batch: WriteBatch, on host: SimulatedHost) {
         if host.nextWriteFails {
             host.nextWriteFails = false
             if broken.contains(.goOnAfterWriteError) {
@@ -190,7 +188,7 @@ extension Simulation {
             tally.note(hazard: .flushError)
             // The process ends, as the contents of the disk are unknown. The crash chooses them.
             crash(host, isNoticed: true, because: "its disk failed")
-            return post(.restart(host: host.number), after: span(50, 800))
+            return restart(host, after: drawing(for: .writeError) { span(50, 800) })
         }
         host.writing = nil
         if !broken.contains(.reportBeforeFlush) { perform(batch, on: host) }

@@ -11,47 +11,17 @@ internal import HoldfastShards
 public final class Simulation {
     enum Event {
         case frame(Frame)
-        case tick(host: Int, start: UInt64)
-        /// The host can process waiting requests.
-        case proceed(host: Int, start: UInt64)
-        /// A trial of the host's process has ended.
-        case tried(host: Int, start: UInt64, TrialRun)
-        /// An effect's handler returns.
-        case effect(host: Int, start: UInt64, EngineOutputs.EffectRun)
-        case poison(Int, attempt: UInt64)
-        case written(host: Int, start: UInt64)
+        case action((Simulation) -> Void)
+        /// An action of one process: it waits during a pause, and is dropped if the process has ended.
+        case process(host: Int, start: UInt64, (Simulation) -> Void)
+        // Reads of the journal.
         case loaded(host: Int, start: UInt64, EngineOutputs.StateLoad, [LoadResult]?)
         case events(host: Int, start: UInt64, EngineOutputs.HistoryLoad)
         case feed(host: Int, start: UInt64, EngineOutputs.ShardLoad)
         case entries(host: Int, start: UInt64, EngineOutputs.EntryLoad)
         case inquiry(host: Int, start: UInt64, EngineOutputs.InquiryLoad)
-        case request(host: Int, start: UInt64, Request, token: UInt64)
         case checkpoint(host: Int, start: UInt64, EngineOutputs.CheckpointLoad)
         case arrival(host: Int, start: UInt64, CheckpointArrival)
-        /// This end notices that a connection is broken.
-        case disconnected(host: Int, start: UInt64, peer: NodeID)
-        case caller(Int, wake: UInt64)
-        /// A reader of the kind's feed continues.
-        case reader(Int)
-        case forget(Int)
-        /// A program's client checks its time-outs.
-        case client(Int)
-        case call(client: Int, CallID)
-        case lost(client: Int, [UInt64])
-        case nemesis
-        case heal(pairs: [Int])
-        /// Faults that consist of several steps.
-        case plot(host: Int)
-        case setBack(host: Int, away: [Int])
-        case strikeDown(host: Int, start: UInt64)
-        case resume(host: Int)
-        case restart(host: Int)
-        case verify(host: Int)
-        case space(hosts: [Int])
-        case ask(host: Int)
-        case flushed(host: Int, start: UInt64)
-        case operate
-        case check
     }
 
     struct Frame {
@@ -72,10 +42,9 @@ public final class Simulation {
     /// The requests that callers send, if not increments and reads of counters.
     let load: AuthorLoad?
     let runtime: KindRuntime
-    var generator: RandomGenerator
-    /// Makes nodes refuse new requests at times, in some runs. Has its own random numbers, so that all other runs stay
-    /// the same.
-    var busyness: RandomGenerator?
+    /// The run's generator, followed by those of `scenario.faults`.
+    private var generators: [RandomGenerator]
+    private var currentGenerator = 0
     var now = Instant(nanoseconds: 1_000_000_000)
     var events = EventQueue<Event>()
     var hosts: [SimulatedHost] = []
@@ -86,12 +55,10 @@ public final class Simulation {
     var clients: [SimulatedClient] = []
     var readers: [FeedReader] = []
     let readersWanted: Int
-    var operatorDesk = OperatorDesk()
-    var forgotten: [Forgotten] = []
+    var operatorTasks = OperatorTasks()
+    var erasures: [Erasure] = []
     /// An entity whose state is wrong on one replica.
-    var misfold: Misfold?
-    /// Whether the operator has activated the newest version early.
-    var hasHastened = false
+    var wrongState: WrongState?
     /// Requests whose execution crashes the process; none in most runs.
     var poisons: [Poison] = []
     var watch: CommitWatch
@@ -102,7 +69,7 @@ public final class Simulation {
     /// The coordinator's last report about the cluster.
     var isSettled = false
     var lastStatus: ClusterStatus?
-    var tally = Tally()
+    var tally: Tally
     var digest: UInt64
     var turns: UInt64 = 0
     /// Pages of events that were compared with the committed log.
@@ -126,33 +93,27 @@ public final class Simulation {
     ///   - mutation: a rule to break in this run.
     ///   - readers: how many read the kind's feed, 256 at most. The same seed gives another run with readers than
     ///     without.
+    ///   - faults: those that the seed chooses from.
     public init(
         seed: UInt64, load: AuthorLoad? = nil, mutation: Mutation? = nil, readers: Int = 0,
-        trace: ((String) -> Void)? = nil
+        faults: [SimulatedFault] = SimulatedFault.allCases, trace: ((String) -> Void)? = nil
     ) {
         self.seed = seed
-        let load = load ?? (mutation?.needsPurses == true ? .purses : nil)
+        let load = load ?? mutation?.load
         self.load = load
         readersWanted = min(max(readers, 0), 256)
         runtime = load?.runtime ?? KindRuntime(Counter.self)
         watch = CommitWatch(kind: runtime.name)
         self.trace = trace
         digest = seed
-        generator = RandomGenerator(seed: seed &* 0x9E37_79B9_7F4A_7C15 ^ 0x5EED)
-        if seed > 110, seed % 8 == 5 { busyness = RandomGenerator(seed: seed) }
         broken = mutation?.broken ?? []
-        var scenario = Scenario(using: &generator)
+        var scenario = Scenario(seed: seed, load: Scenario.Load(load), faults: faults)
         scenario.settings.breakRules(broken)
-        if Self.misfolds(load, seed) {
-            scenario.settings.comparisonInterval = .milliseconds(400)
-            scenario.settings.comparisonPatience = .milliseconds(1_500)
-            // Only with all events can the correct state be determined.
-            scenario.settings.retainedEntries = nil
-        }
-        // Half of the runs with readers retain unread events for them.
-        if readersWanted > 0, seed.isMultiple(of: 2) { scenario.settings.unreadEntriesMax = 1 << 40 }
+        if readersWanted > 0, scenario.retainsUnread { scenario.settings.unreadEntriesMax = 1 << 40 }
+        cluster = UniqueID(using: &scenario.generator)
+        generators = [scenario.generator] + scenario.faults.map(\.generator)
+        tally = Tally(faults: scenario.possibleFaults)
         self.scenario = scenario
-        cluster = UniqueID(using: &generator)
     }
 
     /// Runs to the end, or to the first violation.
@@ -164,64 +125,77 @@ public final class Simulation {
             perform(next.event)
         }
         if violation == nil { checkEnd() }
+        // Waiting actions refer to their host.
+        for host in hosts { host.inbox = [] }
         return report()
+    }
+
+    private func report() -> RunReport {
+        var committed = 0
+        for group in 0..<watch.newestTerm.count { committed += watch.count(GroupID(UInt32(group))) }
+        return RunReport(
+            seed: seed, violation: violation, tally: tally, digest: digest, hosts: hosts.count, turns: turns,
+            operations: history.count + observations.count, eventPages: eventPages,
+            eventsFollowed: readers.reduce(0) { $0 + $1.events }, committed: committed,
+            simulated: now - Instant(nanoseconds: 1_000_000_000))
     }
 
     private func perform(_ event: Event) {
         switch event {
         case .frame(let frame): arrive(frame, event)
-        case .tick(let host, let start): tick(hosts[host], start)
-        case .proceed(let host, let start): proceed(hosts[host], start, event)
-        case .tried(let host, let start, let run): tried(hosts[host], start, run, event)
-        case .effect(let host, let start, let run): effectEnded(hosts[host], start, run, event)
-        case .poison(let number, let attempt): askPoison(number, attempt)
-        case .written(let host, let start): written(hosts[host], start, event)
+        case .action(let action): action(self)
+        case .process(let host, let start, let action):
+            if hosts[host].starts == start, hosts[host].isRunning, !isHeld(hosts[host], event) { action(self) }
         case .loaded(let host, let start, let load, let results): loaded(hosts[host], start, load, results, event)
         case .events(let host, let start, let load): eventsRead(hosts[host], start, load, event)
         case .feed(let host, let start, let load): feedRead(hosts[host], start, load, event)
-        case .reader(let reader): read(reader)
-        case .forget(let number): operatorDesk.ask(.forget(number))
         case .entries(let host, let start, let load): entriesRead(hosts[host], start, load, event)
         case .inquiry(let host, let start, let load): inquired(hosts[host], start, load, event)
-        case .request(let host, let start, let request, let token):
-            guard hosts[host].starts == start, !isHeld(hosts[host], event) else { return }
-            turn(hosts[host]) { $0.request(request, token: token) }
         case .checkpoint(let host, let start, let load): checkpointRead(hosts[host], start, load, event)
         case .arrival(let host, let start, let arrival): verified(hosts[host], start, arrival, event)
-        case .disconnected(let host, let start, let peer):
-            guard hosts[host].starts == start, !isHeld(hosts[host], event) else { return }
-            // A connection that was opened since then has already delivered the news.
-            guard let other = hostOfNode[peer], !network.isUp(host, other) else { return }
-            turn(hosts[host]) { $0.peerDisconnected(peer) }
-        case .caller(let caller, let wake): self.wake(caller, wake)
-        case .client(let client): tick(client: client)
-        case .call(let client, let call): resume(call, client: client)
-        case .lost(let client, let correlations): lost(correlations, client: client)
-        case .nemesis: strike()
-        case .heal(let pairs): heal(pairs)
-        case .plot(let host): plotOldImage(hosts[host])
-        case .setBack(let host, let away): setBack(hosts[host], away)
-        case .strikeDown(let host, let start): strikeDown(hosts[host], start)
-        case .resume(let host): resume(hosts[host])
-        case .restart(let host): restart(hosts[host])
-        case .verify(let host): verify(hosts[host])
-        case .space(let numbers): for number in numbers { hosts[number].empty() }
-        case .flushed(let host, let start): if hosts[host].starts == start { hosts[host].flushed = nil }
-        case .ask(let host): askNow(hosts[host])
-        case .operate: operate()
-        case .check: checkProgress()
         }
     }
 
     // MARK: Chance and time
 
-    func chance(_ count: Int, of total: Int) -> Bool { Int.random(in: 0..<total, using: &generator) < count }
-
-    func pick<Choice>(_ choices: [Choice]) -> Choice? {
-        choices.isEmpty ? nil : choices[Int.random(in: 0..<choices.count, using: &generator)]
+    /// The generator of the fault that is acting, or else the run's.
+    var generator: RandomGenerator {
+        get { generators[currentGenerator] }
+        set { generators[currentGenerator] = newValue }
     }
 
-    func span(_ low: Int64, _ high: Int64) -> Span { generator.span(in: .milliseconds(low)..<Span.milliseconds(high)) }
+    /// Lets `body` draw from the fault's generator, or from the run's if the fault is off.
+    func drawing<Value>(for fault: SimulatedFault, _ body: () -> Value) -> Value {
+        drawing(from: scenario.faults.firstIndex { $0.fault == fault }.map { $0 + 1 } ?? 0, body)
+    }
+
+    private func drawing<Value>(from index: Int, _ body: () -> Value) -> Value {
+        let outer = currentGenerator
+        currentGenerator = index
+        defer { currentGenerator = outer }
+        return body()
+    }
+
+    func chance(_ count: Int, of total: Int) -> Bool { generator.chance(count, of: total) }
+
+    func pick<Choice>(_ choices: [Choice]) -> Choice? { choices.isEmpty ? nil : generator.pick(choices) }
+
+    /// A random number of milliseconds.
+    func span(_ low: Int64, _ high: Int64) -> Span { generator.milliseconds(low, high) }
+
+    func after(_ span: Span, _ action: @escaping (Simulation) -> Void) { post(.action(action), after: span) }
+
+    /// Schedules an action of the host's current process.
+    func after(_ span: Span, in host: SimulatedHost, _ action: @escaping (Simulation) -> Void) {
+        post(.process(host: host.number, start: host.starts, action), after: span)
+    }
+
+    /// Schedules the next step of the fault that is acting. It is dropped once faults are over.
+    func continueFault(after span: Span, _ action: @escaping (Simulation) -> Void) {
+        after(span) { [index = currentGenerator] run in
+            if run.isChaos { run.drawing(from: index) { action(run) } }
+        }
+    }
 
     func post(_ event: Event, after span: Span) { events.add(event, at: now + span) }
 
@@ -255,4 +229,60 @@ public final class Simulation {
         violation = message
         log("VIOLATION: \(message)")
     }
+}
+
+/// The scheduled events, soonest first. Events at the same time keep the order in which they were scheduled.
+///
+/// A binary heap.
+struct EventQueue<Event> {
+    private struct Item {
+        var at: Instant
+        var order: UInt64
+        var event: Event
+
+        func comes(before other: Item) -> Bool { at == other.at ? order < other.order : at < other.at }
+    }
+
+    private var items: [Item] = []
+    private var order: UInt64 = 0
+
+    mutating func add(_ event: Event, at instant: Instant) {
+        order += 1
+        items.append(Item(at: instant, order: order, event: event))
+        var child = items.count - 1
+        while child > 0 {
+            let parent = (child - 1) / 2
+            guard items[child].comes(before: items[parent]) else { break }
+            items.swapAt(child, parent)
+            child = parent
+        }
+    }
+
+    mutating func removeFirst() -> (at: Instant, event: Event)? {
+        guard let first = items.first else { return nil }
+        let last = items.removeLast()
+        if !items.isEmpty {
+            items[0] = last
+            sink()
+        }
+        return (first.at, first.event)
+    }
+
+    private mutating func sink() {
+        var parent = 0
+        while true {
+            let left = 2 * parent + 1
+            guard left < items.count else { return }
+            let right = left + 1
+            let child = right < items.count && items[right].comes(before: items[left]) ? right : left
+            guard items[child].comes(before: items[parent]) else { return }
+            items.swapAt(child, parent)
+            parent = child
+        }
+    }
+
+}
+
+extension [UInt8] {
+    var text: String { String(decoding: self, as: UTF8.self) }
 }

@@ -66,12 +66,13 @@ extension Simulation {
 
     /// Events in an answer must be the committed ones, without a gap. The owner must return everything that was
     /// committed before the question.
-    func checkEvents(_ body: [UInt8], _ asked: Caller.HistoryQuestion, _ operation: Caller.Pending, _ number: Int) {
-        let name = String(decoding: operation.entity, as: UTF8.self)
+    func checkEvents(_ body: [UInt8], _ asked: Caller.HistoryQuestion, _ operation: Caller.OpenOperation, _ number: Int)
+    {
+        let name = operation.entity.text
         guard let page = try? JSON.decode(EventPage.self, from: body), let group = watch.group(of: operation.entity)
         else {
             return fail(
-                "caller \(number) was answered to a question for events with \(String(decoding: body, as: UTF8.self))")
+                "caller \(number) was answered to a question for events with \(body.text)")
         }
         eventPages += 1
         let committed = facts(operation.entity, in: watch.log(group)).filter { $0.revision > asked.after }

@@ -2,6 +2,51 @@ internal import HoldfastDirectory
 internal import HoldfastEngine
 internal import HoldfastPrimitives
 
+/// The open streams between machines, and the interrupted pairs.
+struct Network {
+    /// The most machines in a run, including later ones.
+    static let hostsMax = 16
+
+    struct Link {
+        var isUp = false
+        /// Counts the streams in this direction.
+        var generation: UInt64 = 0
+    }
+
+    /// The streams from one machine to another. The sender opens them and nothing returns on them: as in production, a
+    /// node cannot answer one that it cannot connect to.
+    private var links = [Link](repeating: Link(), count: hostsMax * hostsMax)
+    /// How many current cuts affect each direction.
+    private var cuts = [Int](repeating: 0, count: hostsMax * hostsMax)
+    /// When the last frame that was sent in this direction arrives.
+    private var lastArrivals = [Instant](repeating: .zero, count: hostsMax * hostsMax)
+
+    static func pair(_ from: Int, _ to: Int) -> Int { from * hostsMax + to }
+
+    func isCut(_ from: Int, _ to: Int) -> Bool { cuts[Self.pair(from, to)] > 0 }
+    func isUp(_ from: Int, _ to: Int) -> Bool { links[Self.pair(from, to)].isUp }
+    func generation(_ from: Int, _ to: Int) -> UInt64 { links[Self.pair(from, to)].generation }
+
+    mutating func cut(_ pair: Int) { cuts[pair] += 1 }
+    mutating func heal(_ pair: Int) { cuts[pair] = max(0, cuts[pair] - 1) }
+    mutating func healAll() { for pair in cuts.indices { cuts[pair] = 0 } }
+
+    mutating func connect(_ from: Int, _ to: Int) {
+        links[Self.pair(from, to)].isUp = true
+        links[Self.pair(from, to)].generation += 1
+    }
+
+    mutating func disconnect(_ from: Int, _ to: Int) { links[Self.pair(from, to)].isUp = false }
+
+    /// The arrival time, adjusted so that frames stay in order.
+    mutating func inOrder(_ from: Int, _ to: Int, _ instant: Instant) -> Instant {
+        let pair = Self.pair(from, to)
+        let arrival = max(instant, lastArrivals[pair] + Span(nanoseconds: 1))
+        lastArrivals[pair] = arrival
+        return arrival
+    }
+}
+
 /// Frames and connections.
 extension Simulation {
     func send(_ frame: EngineOutputs.PeerFrame, from host: SimulatedHost) {
@@ -10,8 +55,10 @@ extension Simulation {
         guard !network.isCut(host.number, to) else { return }
         var copies = 1
         if isChaos {
-            if scenario.dropped > 0, chance(scenario.dropped, of: 1_000) { return tally.note(.drop) }
-            if scenario.doubled > 0, chance(scenario.doubled, of: 1_000) {
+            if scenario.dropped > 0, drawing(for: .drop, { chance(scenario.dropped, of: 1_000) }) {
+                return tally.note(.drop)
+            }
+            if scenario.doubled > 0, drawing(for: .double, { chance(scenario.doubled, of: 1_000) }) {
                 tally.note(.double)
                 tally.note(hazard: .staleMessage)
                 copies = 2
@@ -19,10 +66,11 @@ extension Simulation {
         }
         for _ in 0..<copies {
             let slowest = isChaos ? scenario.frameDelay : .milliseconds(1)
-            var at = now + generator.span(in: Span(nanoseconds: 20_000)..<slowest + Span(nanoseconds: 50_000))
+            let delays = Span(nanoseconds: 20_000)..<slowest + Span(nanoseconds: 50_000)
+            var at = now + drawing(for: .delay) { generator.span(in: delays) }
             if at - now > .milliseconds(10) { tally.note(.delay) }
             let inOrder = network.inOrder(host.number, to, at)
-            if isChaos, scenario.isReordering {
+            if isChaos, scenario.has(.reorder) {
                 if inOrder != at {
                     tally.note(.reorder)
                     tally.note(hazard: .staleMessage)
@@ -44,7 +92,7 @@ extension Simulation {
         if !network.isUp(frame.from, frame.to) || network.generation(frame.from, frame.to) != frame.generation {
             // When a process is known to have restarted, its predecessor's connections are closed.
             let isOver = hosts[frame.from].starts != frame.fromStart && network.isUp(frame.from, frame.to)
-            guard isChaos, scenario.faults.contains(.staleFrame), !isOver else { return }
+            guard isChaos, scenario.has(.staleFrame), !isOver else { return }
             tally.note(.staleFrame)
             tally.note(hazard: .staleMessage)
         }
@@ -64,7 +112,7 @@ extension Simulation {
             let other = hosts[number]
             guard other.isRunning, !other.isPaused, !network.isUp(host.number, number),
                 !network.isCut(host.number, number), !network.isCut(number, host.number),
-                !isBeyondKnowing(host, other), !isBeyondKnowing(other, host)
+                !cannotDetect(host, other), !cannotDetect(other, host)
             else { continue }
             guard shakeHands(host, other), host.isRunning else { continue }
             network.connect(host.number, number)
@@ -120,7 +168,10 @@ extension Simulation {
         for (host, peer) in [(one, other), (other, one)] {
             guard host.isRunning, let node = peer.node else { continue }
             let delay = generator.span(in: Span(nanoseconds: 10_000)..<span)
-            post(.disconnected(host: host.number, start: host.starts, peer: node), after: delay)
+            after(delay, in: host) { run in
+                // A connection that was opened since then has already delivered the news.
+                if !run.network.isUp(host.number, peer.number) { run.turn(host) { $0.peerDisconnected(node) } }
+            }
         }
     }
 
@@ -133,11 +184,7 @@ extension Simulation {
             // A firewall may reject packets, but usually drops them.
             if chance(1, of: 4) { disconnect(one, other, within: .milliseconds(300)) }
         }
-        post(.heal(pairs: pairs), after: span)
+        continueFault(after: span) { for pair in pairs { $0.network.heal(pair) } }
     }
 
-    func heal(_ pairs: [Int]) {
-        guard isChaos else { return }
-        for pair in pairs { network.heal(pair) }
-    }
 }

@@ -4,12 +4,99 @@ internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards
 
+/// A machine: a disk, and the process that currently runs on it, if any.
+final class SimulatedHost {
+    let number: Int
+    var disk: SimulatedDisk
+    var engine: Engine?
+    /// Counts processes, to recognize events that were meant for an earlier one.
+    var starts: UInt64 = 0
+    /// Different for each process.
+    var process: UniqueID
+    /// The batch that is being written.
+    var writing: WriteBatch?
+    /// The last entry of the directory's log when the process started.
+    var directoryEnd: Entry?
+    /// The nodes that the engine wants connections to.
+    var peers: [NodeID] = []
+    /// When the process last contacted its seeds.
+    var seedsAsked = Instant.zero
+
+    /// Whether a turn for waiting requests is scheduled.
+    var isProceeding = false
+
+    // MARK: Faults
+    var isPaused = false
+    /// Events that arrived during a pause, in order.
+    var inbox: [Simulation.Event] = []
+    /// Whether it runs an earlier version of the program.
+    var runsOlderCode = false
+    /// The error of the wall clock.
+    var skew: Span = .zero
+    var nextWriteFails = false
+    /// The request that crashes the process at the end of this turn.
+    var fatalExecution: LastExecution?
+    /// What the folder's mark tells the next process.
+    var lastExecution: LastExecution?
+    /// The requests that processes of this machine have refused.
+    var refused: Set<UInt64> = []
+    /// Whether free space is below the reserve.
+    var isFull = false
+    /// The ends of the logs when the process learned that the disk was full.
+    var fullFloor: [GroupID: LogIndex]?
+    /// Until then, another process locks the file.
+    var stuckUntil = Instant.zero
+    /// Whether the file is damaged or an old copy, so that the machine must be replaced.
+    var isDamaged = false
+    /// Whether it has left the cluster permanently.
+    var isGone = false
+    /// The disk's contents before it was damaged or replaced by a copy, which other nodes may rely on.
+    var diskBeforeDamage: SimulatedDisk?
+    /// A copy of the disk from before an earlier start.
+    var image: SimulatedDisk?
+    /// The furthest log end of each group whose replica the node gave up.
+    var givenUp: [GroupID: LogPosition] = [:]
+    /// What a power cut would leave of the disk, for mutations that let the process continue after a failed flush.
+    var flushed: SimulatedDisk?
+
+    // MARK: What the checks have seen
+    var seen: [Seen] = []
+
+    struct Seen {
+        var incarnation: UInt64 = 0
+        var term = Term.zero
+        var role = Role.follower
+        var commit = LogIndex.zero
+        var lastIndex = LogIndex.zero
+        var configurationIndex = LogIndex.zero
+        var isQuiescent = false
+        /// A leader's voters at the end of the last turn.
+        var voters: [NodeID] = []
+    }
+
+    init(number: Int, disk: SimulatedDisk, process: UniqueID) {
+        self.number = number
+        self.process = process
+        self.disk = disk
+    }
+
+    var node: NodeID? { disk.identity.node }
+    var isRunning: Bool { engine != nil }
+
+    func empty() {
+        isFull = false
+        fullFloor = nil
+    }
+}
+
 /// Starts, crashes, stops and pauses processes.
 extension Simulation {
     func addHost() -> SimulatedHost {
         let disk = SimulatedDisk(file: UniqueID(using: &generator))
         let host = SimulatedHost(number: hosts.count, disk: disk, process: UniqueID(using: &generator))
-        if scenario.skew > .zero { host.skew = generator.span(in: Span.zero..<scenario.skew) }
+        if scenario.skew > .zero {
+            host.skew = drawing(for: .clockJump) { generator.span(in: Span.zero..<scenario.skew) }
+        }
         hosts.append(host)
         return host
     }
@@ -21,8 +108,8 @@ extension Simulation {
         }
     }
 
-    /// Opens the disk and starts a process on it. `place` gives the process its role in the cluster.
-    func boot(_ host: SimulatedHost, node: NodeID, _ place: (Engine) -> Void) {
+    /// Opens the disk and starts a process on it. `introduce` gives the process its role in the cluster.
+    func boot(_ host: SimulatedHost, node: NodeID, _ introduce: (Engine) -> Void) {
         host.disk.forgetParts()
         guard let recovered = host.disk.recovered(isVerified: !broken.contains(.skipChecksums)) else {
             return damaged(host)
@@ -33,7 +120,7 @@ extension Simulation {
         host.directoryEnd = host.disk.groups[.directory]?.entries.last
         host.writing = nil
         host.fullFloor = nil
-        if load?.older != nil { host.isBehind = isChaos && chance(1, of: 2) }
+        if load?.older != nil { host.runsOlderCode = isChaos && chance(1, of: 2) }
         hostOfNode[node] = host.number
         let engine = Engine(
             recovery: Recovery(
@@ -43,33 +130,36 @@ extension Simulation {
             cluster: cluster, node: node, runtimes: runtimes(of: host),
             settings: scenario.settings, seed: generator.next(), now: now, wall: wall(host),
             mark: poisons.isEmpty ? nil : PoisonMark(host), lastExecution: host.lastExecution)
-        host.doom = nil
+        host.fatalExecution = nil
         host.engine = engine
         host.isProceeding = false
-        if busyness != nil {
-            engine.isTurnOver = { [unowned self] in isChaos && Int.random(in: 0..<4, using: &busyness!) == 0 }
+        if scenario.has(.busy) {
+            engine.isTurnOver = { [unowned self] in isChaos && drawing(for: .busy) { chance(1, of: 4) } }
         }
         log("node \(node) starts (\(host.disk.identity.starts.count))")
-        place(engine)
+        introduce(engine)
         flush(host, engine)
         let phase = generator.span(in: Span(nanoseconds: 1_000)..<scenario.settings.tickInterval)
-        post(.tick(host: host.number, start: host.starts), after: phase)
+        scheduleTick(of: host, after: phase)
     }
 
-    /// The kinds that the host's program runs. In some runs an older program does not know the kind; the seed decides,
-    /// so that all other runs stay the same.
+    /// The kinds that the host's program runs.
     private func runtimes(of host: SimulatedHost) -> [KindRuntime] {
-        guard host.isBehind, let older = load?.older else { return [runtime] }
-        return seed > 110 && seed % 4 == 3 ? [] : [older]
+        guard host.runsOlderCode, let older = load?.older else { return [runtime] }
+        guard scenario.has(.unknownKind) else { return [older] }
+        tally.note(.unknownKind)
+        return []
     }
 
-    func restart(_ host: SimulatedHost) {
+    func restart(_ host: SimulatedHost, after span: Span) { after(span) { $0.restart(host) } }
+
+    private func restart(_ host: SimulatedHost) {
         guard !host.isRunning, !host.isGone else { return }
         // It has started, and is waiting to be accepted.
-        guard !operatorDesk.errands.contains(where: { $0.wish == .join(host: host.number) }) else { return }
+        guard !operatorTasks.open.contains(where: { $0.goal == .join(host: host.number) }) else { return }
         host.process = UniqueID(using: &generator)
         // A node that crashed before it stored its identity joins again with the same file.
-        guard let node = host.node else { return operatorDesk.ask(.join(host: host.number)) }
+        guard let node = host.node else { return operatorTasks.ask(.join(host: host.number)) }
         boot(host, node: node) { $0.announceStart(address: address(of: host)) }
     }
 
@@ -88,7 +178,7 @@ extension Simulation {
                 for operation in batch.operations where chance(1, of: 2) {
                     _ = host.disk.perform([operation])
                 }
-            } else if chance(1, of: 2) {
+            } else if drawing(for: .lostWrite, { chance(1, of: 2) }) {
                 perform(batch, on: host)
             } else {
                 tally.note(.lostWrite)
@@ -104,9 +194,6 @@ extension Simulation {
         stop(host, isNoticed: isNoticed)
     }
 
-    /// For a mutation: data that was reported as durable too early becomes durable a while later.
-    func unflushed(_ host: SimulatedHost) { post(.flushed(host: host.number, start: host.starts), after: span(1, 20)) }
-
     private func stop(_ host: SimulatedHost, isNoticed: Bool) {
         host.engine = nil
         host.writing = nil
@@ -115,8 +202,7 @@ extension Simulation {
         host.peers = []
         host.nextWriteFails = false
         for other in hosts where other !== host {
-            let patience: Span = isNoticed ? .milliseconds(2) : .seconds(3)
-            disconnect(host, other, within: patience)
+            disconnect(host, other, within: isNoticed ? .milliseconds(2) : .seconds(3))
         }
         lostConnection(to: host)
     }
@@ -125,7 +211,7 @@ extension Simulation {
     func end(_ host: SimulatedHost, _ reason: String) {
         log("node \(host.node?.description ?? "?") ends: \(reason)")
         stop(host, isNoticed: true)
-        guard !host.isSpoiled else { return replace(host) }
+        guard !host.isDamaged else { return replace(host) }
         fail("node \(host.node?.description ?? "?"), whose file is sound, was turned away: \(reason)")
     }
 
@@ -137,7 +223,7 @@ extension Simulation {
             host.isGone = true
             return
         }
-        guard host.isSpoiled else {
+        guard host.isDamaged else {
             return fail("node \(host.node?.description ?? "?") stops: \(fault)")
         }
         end(host, fault)
@@ -159,14 +245,13 @@ extension Simulation {
     func resume(_ host: SimulatedHost) {
         guard host.isPaused, host.isRunning else { return }
         host.isPaused = false
-        askNow(host)
+        probeForStaleReads(host)
         log("node \(host.node!) goes on")
         let inbox = host.inbox
         host.inbox = []
         // Timers and sockets are both ready, in either order.
         let ticksFirst = chance(1, of: 2)
-        let tick = Event.tick(host: host.number, start: host.starts)
-        if ticksFirst { events.add(tick, at: now) }
+        if ticksFirst { scheduleTick(of: host, after: .zero) }
         // Its sockets may be read in any order.
         let delays = hosts.map { _ in span(0, 4) }
         for event in inbox {
@@ -176,7 +261,7 @@ extension Simulation {
             }
             events.add(event, at: network.inOrder(frame.from, host.number, now + delays[frame.from]))
         }
-        if !ticksFirst { events.add(tick, at: now) }
+        if !ticksFirst { scheduleTick(of: host, after: .zero) }
     }
 }
 

@@ -5,19 +5,38 @@ internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastShards
 
+/// Reads all events of the kind: asks one shard after the other, at any node, and remembers its position.
+struct FeedReader {
+    /// Takes the place of a client's number in a token.
+    static let tokens: UInt64 = 0xFE00
+
+    let number: Int
+    /// By shard; nil for the oldest event that still exists.
+    var places: [LogPlace?]
+    var shard = 0
+    var asked: Instant?
+    var question = EventSelection(start: .oldest, limit: 1)
+    var attempt: UInt64 = 0
+    /// Whether to ask the shard's owner, as the last node could not answer or was behind.
+    var asksOwner = false
+    var events = 0
+
+    var token: UInt64 { (Self.tokens + UInt64(number)) << 40 | attempt }
+}
+
 /// Readers of the kind's feed, under every fault: they must get the committed log, in order and without a gap.
 extension Simulation {
     func startReaders(_ count: Int) {
         for number in 0..<count {
             readers.append(FeedReader(number: number, places: Array(repeating: nil, count: scenario.shards)))
-            post(.reader(number), after: span(100, 900))
+            after(span(100, 900)) { $0.read(number) }
         }
     }
 
     /// Sends the next request, or repeats one that was not answered.
-    func read(_ number: Int) {
+    private func read(_ number: Int) {
         guard phase != .over else { return }
-        post(.reader(number), after: span(5, 60))
+        after(span(5, 60)) { $0.read(number) }
         if let asked = readers[number].asked, now - asked < .milliseconds(700) { return }
         if scenario.settings.unreadEntriesMax > 0 { tellConsumed() }
         guard !watch.directory.kinds.isEmpty,
@@ -111,8 +130,8 @@ extension Simulation {
             expected += Self.events(next).prefix(
                 Int(page.through.passed) - (page.through.index == from.index ? Int(from.passed) : 0))
         }
-        let told = page.events.filter { !Self.isForgettable($0.entity) }
-        expected.removeAll { Self.isForgettable($0.entity) }
+        let told = page.events.filter { !Self.isErasable($0.entity) }
+        expected.removeAll { Self.isErasable($0.entity) }
         guard told == expected,
             page.through.index == .zero || log[Int(page.through.index.rawValue) - 1].term == page.through.term
         else {

@@ -7,7 +7,7 @@ internal import HoldfastRaft
 internal import HoldfastShards
 
 /// An entity that is created to be erased, and its next step.
-struct Forgotten {
+struct Erasure {
     enum Stage: Hashable {
         /// The number of commands that are still to be sent, each with its own key.
         case using(Int)
@@ -31,19 +31,19 @@ struct Forgotten {
 /// Erases entities under every fault: their data must not be on any disk afterwards, and all replicas must have the
 /// same state.
 extension Simulation {
-    static let forgottenPrefix = "gone"
-    private static func name(_ number: Int) -> [UInt8] { Array("\(forgottenPrefix)\(number)".utf8) }
+    static let erasablePrefix = "gone"
+    private static func name(_ number: Int) -> [UInt8] { Array("\(erasablePrefix)\(number)".utf8) }
     private static func key(_ number: Int, _ command: Int) -> [UInt8] { Array("key-of-gone\(number)-\(command)".utf8) }
 
-    func startForgetting() {
+    func startErasures() {
         guard load?.older != nil else { return }
         for number in 0..<3 {
-            forgotten.append(Forgotten(stage: .using(Int.random(in: 1...4, using: &generator))))
-            post(.forget(number), after: span(800, 3_500))
+            erasures.append(Erasure(stage: .using(Int.random(in: 1...4, using: &generator))))
+            after(span(800, 3_500)) { $0.operatorTasks.ask(.erase(number)) }
         }
     }
 
-    func forgettingRequest(_ number: Int) -> Request? {
+    func erasureRequest(_ number: Int) -> Request? {
         guard let kind = watch.directory.kind(runtime.name) else { return nil }
         let name = Self.name(number)
         func command(_ offset: Int) -> Request {
@@ -55,7 +55,7 @@ extension Simulation {
         func question(_ topic: ShardQuestion.Topic) -> Request {
             .shard(ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), topic: topic))
         }
-        switch forgotten[number].stage {
+        switch erasures[number].stage {
         case .using(let left): return command(left)
         case .tracing: return question(.traces(of: name))
         case .erasing(let traces): return question(.erase(name, traces: traces))
@@ -68,71 +68,71 @@ extension Simulation {
     }
 
     /// - Returns: whether all steps are done.
-    func forgettingAnswered(_ number: Int, _ response: Response) -> Bool {
-        let stage = forgotten[number].stage
+    func erasureAnswered(_ number: Int, _ response: Response) -> Bool {
+        let stage = erasures[number].stage
         switch (stage, response) {
         case (.using(let left), .committed(let committed)):
-            forgotten[number].lastSeen = max(forgotten[number].lastSeen, committed.revision)
-            forgotten[number].stage = left > 1 ? .using(left - 1) : .tracing
+            erasures[number].lastSeen = max(erasures[number].lastSeen, committed.revision)
+            erasures[number].stage = left > 1 ? .using(left - 1) : .tracing
         case (.using(let left), .answered):
-            forgotten[number].stage = left > 1 ? .using(left - 1) : .tracing
-        case (.tracing, .document(let body)): forgotten[number].stage = .erasing(traces: body)
+            erasures[number].stage = left > 1 ? .using(left - 1) : .tracing
+        case (.tracing, .document(let body)): erasures[number].stage = .erasing(traces: body)
         case (.erasing, .document(let body)):
             guard let receipt = try? JSON.decode(ErasureReceipt.self, from: body) else {
-                fail("an erasure was answered with \(String(decoding: body, as: UTF8.self))")
+                fail("an erasure was answered with \(body.text)")
                 return true
             }
             log(
-                "\(String(decoding: Self.name(number), as: UTF8.self)) is erased by entry \(receipt.index) at revision \(receipt.revision)"
+                "\(Self.name(number).text) is erased by entry \(receipt.index) at revision \(receipt.revision)"
             )
-            if receipt.revision <= forgotten[number].lastSeen {
-                fail("an entity at revision \(forgotten[number].lastSeen) is erased at revision \(receipt.revision)")
+            if receipt.revision <= erasures[number].lastSeen {
+                fail("an entity at revision \(erasures[number].lastSeen) is erased at revision \(receipt.revision)")
             }
-            forgotten[number].receipt = receipt
-            forgotten[number].stage = .retrying
+            erasures[number].receipt = receipt
+            erasures[number].stage = .retrying
         case (.erasing, .failed(let failure)):
-            log("\(String(decoding: Self.name(number), as: UTF8.self)) is not erased: \(failure.failure.message)")
-            forgotten[number].stage = .tracing
-        case (.retrying, .failed(let failure)) where failure.failure.code == .erased: forgotten[number].stage = .reading
+            log("\(Self.name(number).text) is not erased: \(failure.failure.message)")
+            erasures[number].stage = .tracing
+        case (.retrying, .failed(let failure)) where failure.failure.code == .erased: erasures[number].stage = .reading
         // An owner that does not know yet that it was deposed may give the first answer again. The next owner must not.
-        case (.retrying, .committed(let committed)) where committed.index < forgotten[number].receipt!.index: break
+        case (.retrying, .committed(let committed)) where committed.index < erasures[number].receipt!.index: break
         case (.retrying, .committed), (.retrying, .answered):
-            fail("a retry of an erased command of \(String(decoding: Self.name(number), as: UTF8.self)) took effect")
+            fail("a retry of an erased command of \(Self.name(number).text) took effect")
         case (.reading, .answered(let answered)):
-            if answered.revision != forgotten[number].receipt!.revision
-                || !String(decoding: answered.value, as: UTF8.self).contains(#""cents":0"#)
+            if answered.revision != erasures[number].receipt!.revision
+                || !answered.value.text.contains(#""cents":0"#)
             {
                 fail(
-                    "an entity that was erased at revision \(forgotten[number].receipt!.revision) is \(String(decoding: answered.value, as: UTF8.self)) at revision "
+                    "an entity that was erased at revision \(erasures[number].receipt!.revision) is \(answered.value.text) at revision "
                         + "\(answered.revision)")
             }
             let comesAgain = chance(1, of: 3)
-            forgotten[number].stage = comesAgain ? .reviving : .done
+            erasures[number].stage = comesAgain ? .reviving : .done
         case (.reviving, .committed(let committed)):
-            if committed.revision != forgotten[number].receipt!.revision + 1 {
+            if committed.revision != erasures[number].receipt!.revision + 1 {
                 fail(
-                    "an entity that was erased at revision \(forgotten[number].receipt!.revision) goes on at \(committed.revision)"
+                    "an entity that was erased at revision \(erasures[number].receipt!.revision) goes on at \(committed.revision)"
                 )
             }
-            forgotten[number].isRevived = true
-            forgotten[number].stage = .done
-        default: log("\(String(decoding: Self.name(number), as: UTF8.self)), \(stage), gets: \(response)")
+            erasures[number].isRevived = true
+            erasures[number].stage = .done
+        default: log("\(Self.name(number).text), \(stage), gets: \(response)")
         }
-        return forgotten[number].stage == .done
+        return erasures[number].stage == .done
     }
 
     /// Whether an entity's events may be removed from a journal before others'.
-    static func isForgettable(_ entity: [UInt8]) -> Bool { entity.starts(with: forgottenPrefix.utf8) }
+    static func isErasable(_ entity: [UInt8]) -> Bool { entity.starts(with: erasablePrefix.utf8) }
 
     /// No disk with a checkpoint after an erasure may contain data of the erased entity.
-    func checkForgotten() {
-        for (number, one) in forgotten.enumerated() where !one.isRevived {
+    func checkErasures() {
+        for (number, one) in erasures.enumerated() where !one.isRevived {
             guard let receipt = one.receipt, let group = watch.group(of: Self.name(number)) else { continue }
-            for host in hosts where !host.isSpoiled && !watch.isRemoved(host.node) {
+            for host in hosts where !host.isDamaged && !watch.isRemoved(host.node) {
                 guard let disk = host.disk.groups[group], disk.base.index >= receipt.index else { continue }
                 guard let place = disk.place(of: Self.name(number)) else { continue }
                 return fail(
-                    "\(String(decoding: Self.name(number), as: UTF8.self)) is erased, and node \(host.node!) has it \(place)"
+                    "\(Self.name(number).text) is erased, and node \(host.node!) has it \(place)"
                 )
             }
         }
@@ -173,11 +173,11 @@ extension SimulatedDisk.Tables {
 
     /// Leaves out what may differ until all replicas have applied an erasure: the erased entities, and answers that are
     /// already blank.
-    func withoutForgotten(like other: SimulatedDisk.Tables) -> SimulatedDisk.Tables {
+    func withoutErased(like other: SimulatedDisk.Tables) -> SimulatedDisk.Tables {
         var tables = self
-        tables.states = states.filter { !Simulation.isForgettable($0.key) }
-        tables.keys = keys.filter { !Simulation.isForgettable($0.key.entity) }
-        tables.meta = Array(String(decoding: meta, as: UTF8.self).replacing(#","hasBlanks":true"#, with: "").utf8)
+        tables.states = states.filter { !Simulation.isErasable($0.key) }
+        tables.keys = keys.filter { !Simulation.isErasable($0.key.entity) }
+        tables.meta = Array(meta.text.replacing(#","hasBlanks":true"#, with: "").utf8)
         for (client, session) in other.sessions {
             guard var own = tables.sessions[client], own.replies.count == session.replies.count else { continue }
             for (place, reply) in session.replies.enumerated()

@@ -19,8 +19,8 @@ extension Simulation {
                     number, operation, .ok(0),
                     told: unrecorded(operation, .replied(revision: answered.revision, json: answered.value)))
             }
-            guard let value = Int64(String(decoding: answered.value, as: UTF8.self)) else {
-                return fail("caller \(number) was answered \(String(decoding: answered.value, as: UTF8.self))")
+            guard let value = Int64(answered.value.text) else {
+                return fail("caller \(number) was answered \(answered.value.text)")
             }
             shown(value, to: number, operation)
             finish(number, operation, .ok(value))
@@ -34,10 +34,10 @@ extension Simulation {
     }
 
     /// A command took effect: it must be in the committed log, with this request id and answer.
-    private func done(_ number: Int, _ operation: Caller.Pending, _ committed: Committed) {
+    private func done(_ number: Int, _ operation: Caller.OpenOperation, _ committed: Committed) {
         let log = watch.log(committed.group)
-        guard let value = load == nil ? Int64(String(decoding: committed.reply, as: UTF8.self)) : 0 else {
-            return fail("caller \(number) was answered \(String(decoding: committed.reply, as: UTF8.self))")
+        guard let value = load == nil ? Int64(committed.reply.text) : 0 else {
+            return fail("caller \(number) was answered \(committed.reply.text)")
         }
         guard committed.index > .zero, committed.index.rawValue <= log.count else {
             return fail(
@@ -75,7 +75,7 @@ extension Simulation {
     }
 
     /// Uses a request id again for another command (hazard reused-id).
-    private func misuse(_ number: Int, _ operation: Caller.Pending) {
+    private func misuse(_ number: Int, _ operation: Caller.OpenOperation) {
         guard case .increment(let by) = operation.action else { return }
         var other = operation
         other.action = .increment(by: by == 1 ? 2 : 1)
@@ -88,10 +88,10 @@ extension Simulation {
     }
 
     /// A caller must see committed values only, none older than its question. Values only grow.
-    private func shown(_ value: Int64, to number: Int, _ operation: Caller.Pending) {
+    private func shown(_ value: Int64, to number: Int, _ operation: Caller.OpenOperation) {
         if operation.ownerLast > operation.ownerCommit { tally.note(hazard: .dirtyRead) }
         let committed = watch.values[operation.entity] ?? 0
-        let name = String(decoding: operation.entity, as: UTF8.self)
+        let name = operation.entity.text
         if value > committed {
             fail("caller \(number) was shown \(value) of \(name), of which only \(committed) is committed")
         }
@@ -103,7 +103,7 @@ extension Simulation {
     }
 
     /// The entity refused, and gave its balance as the reason, which is checked like a read.
-    private func refused(_ number: Int, _ operation: Caller.Pending, _ refused: Refused) {
+    private func refused(_ number: Int, _ operation: Caller.OpenOperation, _ refused: Refused) {
         if load != nil, !operation.isConflict {
             return finish(number, operation, .ok(0), told: unrecorded(operation, .refused(json: refused.json)))
         }
@@ -116,7 +116,7 @@ extension Simulation {
         finish(number, read, .ok(overflow.balance))
     }
 
-    private func failed(_ number: Int, _ operation: Caller.Pending, _ failure: RequestFailure) {
+    private func failed(_ number: Int, _ operation: Caller.OpenOperation, _ failure: RequestFailure) {
         log("caller \(number) gets: \(failure.failure.message)")
         let outcome: Operation.Outcome = failure.outcome == .unknown ? .unknown : .notCommitted
         switch failure.failure.code {
@@ -139,12 +139,12 @@ extension Simulation {
             }
         }
         // At the end of the run everything must be answered.
-        if let closing = operation.closing { callers[number].closing.append(closing) }
+        if let required = operation.required { callers[number].required.append(required) }
         finish(number, operation, outcome)
     }
 
     private func finish(
-        _ number: Int, _ operation: Caller.Pending, _ outcome: Operation.Outcome, told: Observation.Outcome? = nil
+        _ number: Int, _ operation: Caller.OpenOperation, _ outcome: Operation.Outcome, told: Observation.Outcome? = nil
     ) {
         callers[number].operation = nil
         defer { next(number, after: callers[number].isObserver ? span(0, 10) : thinking()) }
@@ -158,19 +158,19 @@ extension Simulation {
         }
         history.append(
             Operation(
-                entity: String(decoding: operation.entity, as: UTF8.self), action: operation.action,
+                entity: operation.entity.text, action: operation.action,
                 invoked: operation.invoked, responded: now, outcome: isHonest ? outcome : .unknown, caller: number))
         mix(UInt64(number), UInt64(history.count))
     }
 
     /// Records an answer without a committed record. A duplicated frame may repeat the command, which may then take
     /// effect.
-    private func unrecorded(_ operation: Caller.Pending, _ told: Observation.Outcome) -> Observation.Outcome {
+    private func unrecorded(_ operation: Caller.OpenOperation, _ told: Observation.Outcome) -> Observation.Outcome {
         operation.action == .read || scenario.doubled == 0 ? told : .unknown
     }
 
     /// Records what the load's check compares with the committed log.
-    private func observe(_ operation: Caller.Pending, _ message: EncodedMessage, _ outcome: Observation.Outcome) {
+    private func observe(_ operation: Caller.OpenOperation, _ message: EncodedMessage, _ outcome: Observation.Outcome) {
         observations.append(
             Observation(
                 entity: operation.entity, message: message, isCommand: operation.action != .read,

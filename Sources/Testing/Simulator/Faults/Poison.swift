@@ -12,9 +12,8 @@ struct Poison {
     let entity: [UInt8]
     let isCommand: Bool
     var attempt: UInt64 = 0
-    var host = 0
     /// Whether the next caller knows that a process was lost.
-    var isMarked = false
+    var knowsOfLoss = false
     /// Processes that crashed.
     var deaths = 0
     /// How many faults occurred before the first crash.
@@ -31,15 +30,15 @@ struct Poison {
                 EntityCommand(
                     kind: kind, entity: entity, name: "increment", payload: payload,
                     request: .key(Array("poison-\(number)".utf8)),
-                    attempt: isMarked ? .afterLoss : attempt > 1 ? .again : .first))
+                    attempt: knowsOfLoss ? .afterLoss : attempt > 1 ? .again : .first))
         }
         return .query(
             EntityQuery(
                 kind: kind, entity: entity, name: "balance", payload: payload, consistency: .linearizable,
-                attempt: isMarked ? .afterLoss : .first))
+                attempt: knowsOfLoss ? .afterLoss : .first))
     }
 
-    static func isPoison(_ payload: [UInt8]) -> Bool { String(decoding: payload, as: UTF8.self).contains("poison") }
+    static func isPoison(_ payload: [UInt8]) -> Bool { payload.text.contains("poison") }
 }
 
 /// Checks what a process is about to execute, like the folder's mark, and crashes it if it is poison.
@@ -63,35 +62,34 @@ final class PoisonMark: ExecutionMark {
     func forget(where _: ([UInt8]) -> Bool) {}
 
     func end(wasExecuted: Bool) {
-        if wasExecuted, host.doom == nil { host.doom = begun }
+        if wasExecuted, host.fatalExecution == nil { host.fatalExecution = begun }
         begun = nil
     }
 }
 
 extension Simulation {
-    /// One run in four has them. Uses its own random numbers, so that the other runs stay the same.
-    func drawPoisons() {
-        var own = RandomGenerator(seed: seed ^ 0xDEAD_C0DE)
-        guard load == nil, Int.random(in: 0..<4, using: &own) == 0 else { return }
-        for number in 0..<Int.random(in: 1...2, using: &own) {
-            let isCommand = Int.random(in: 0..<2, using: &own) == 0
-            let entity = Array("c\(Int.random(in: 0..<scenario.entities, using: &own))".utf8)
-            poisons.append(Poison(number: number, entity: entity, isCommand: isCommand))
-            post(.poison(number, attempt: 0), after: own.span(in: .milliseconds(1_200)..<Span.milliseconds(3_000)))
+    func startPoisons() {
+        for number in 0..<Int.random(in: 1...2, using: &generator) {
+            poisons.append(Poison(number: number, entity: entity(), isCommand: chance(1, of: 2)))
+            schedulePoison(number, after: span(1_200, 3_000))
         }
     }
 
-    func askPoison(_ number: Int, _ attempt: UInt64) {
-        guard poisons[number].attempt == attempt, phase == .chaos else { return }
+    /// Sends it later, unless another attempt comes first.
+    private func schedulePoison(_ number: Int, after span: Span) {
+        continueFault(after: span) { [attempt = poisons[number].attempt] in
+            if $0.poisons[number].attempt == attempt { $0.sendPoison(number) }
+        }
+    }
+
+    private func sendPoison(_ number: Int) {
         poisons[number].attempt += 1
-        poisons[number].host = Int.random(in: 0..<hosts.count, using: &generator)
-        let host = hosts[poisons[number].host]
-        post(
-            .poison(number, attempt: poisons[number].attempt), after: host.isRunning ? span(1_600, 2_500) : span(5, 60))
+        let host = generator.pick(hosts)
+        schedulePoison(number, after: host.isRunning ? span(1_600, 2_500) : span(5, 60))
         guard host.isRunning, host.node != nil else { return }
+        tally.note(.poison)
         let (request, token) = (poisons[number].request(runtime.name), poisons[number].token)
-        guard !isHeld(host, .request(host: host.number, start: host.starts, request, token: token)) else { return }
-        turn(host) { $0.request(request, token: token) }
+        after(.zero, in: host) { run in run.turn(host) { $0.request(request, token: token) } }
     }
 
     func poisonAnswered(_ token: UInt64, _ response: Response) {
@@ -106,21 +104,25 @@ extension Simulation {
             }
             tally.note(hazard: .trappingCode)
             // Another client sends the same request soon.
-            poisons[number].isMarked = false
+            poisons[number].knowsOfLoss = false
         }
         poisons[number].attempt += 1
-        post(.poison(number, attempt: poisons[number].attempt), after: span(20, 400))
+        schedulePoison(number, after: span(20, 400))
     }
 
     /// The host's process has executed poison, so its turn did not end.
     func crash(_ host: SimulatedHost, of execution: LastExecution) {
-        host.doom = nil
+        drawing(for: .poison) { poisoned(host, by: execution) }
+    }
+
+    private func poisoned(_ host: SimulatedHost, by execution: LastExecution) {
+        host.fatalExecution = nil
         host.lastExecution = execution
         for number in poisons.indices where Execution.digest(poisons[number].payload) == execution.execution.payload {
             poisons[number].deaths += 1
-            if chance(1, of: 2) { poisons[number].isMarked = true }
+            if chance(1, of: 2) { poisons[number].knowsOfLoss = true }
             poisons[number].attempt += 1
-            post(.poison(number, attempt: poisons[number].attempt), after: span(1, 40))
+            schedulePoison(number, after: span(1, 40))
             if poisons[number].deaths == 1 { poisons[number].faultsBefore = faultCount }
             // Nodes tell each other by messages what crashed a process. With faults in between, the messages may be
             // lost, and a second process may crash. (A known gap; docs/internals/testing.md.)
@@ -131,18 +133,21 @@ extension Simulation {
             }
         }
         crash(host, isNoticed: true, because: "of what it executed")
-        post(.restart(host: host.number), after: span(50, 800))
+        restart(host, after: span(50, 800))
     }
 
     /// Counts the faults that can keep messages from a node.
     private var faultCount: Int {
-        [SimulatedFault.double, .delay, .reorder, .staleFrame, .clockJump].reduce(tally.faults.reduce(0, +)) {
-            $0 - tally[$1]
-        }
+        let harmless: [SimulatedFault] = [.double, .delay, .reorder, .staleFrame, .clockJump, .busy, .poison]
+        return tally.faults.filter { !harmless.contains($0) }.reduce(0) { $0 + tally[$1] }
     }
 
-    func tried(_ host: SimulatedHost, _ start: UInt64, _ run: TrialRun, _ event: Event) {
-        guard host.starts == start, let engine = host.engine, !isHeld(host, event) else { return }
+    func startTrial(_ run: TrialRun, on host: SimulatedHost) {
+        after(drawing(for: .poison) { span(1, 30) }, in: host) { $0.endTrial(run, on: host) }
+    }
+
+    private func endTrial(_ run: TrialRun, on host: SimulatedHost) {
+        guard let engine = host.engine else { return }
         var end = TrialEnd.survived
         var number = 0
         while let execution = engine.execution(number, of: run) {
@@ -151,7 +156,7 @@ extension Simulation {
                 break
             }
             // The copy may be killed, or the machine may be too busy for it.
-            if isChaos, chance(1, of: 8) {
+            if isChaos, drawing(for: .poison, { chance(1, of: 8) }) {
                 end = .ended(after: number, isProof: false)
                 break
             }

@@ -1,0 +1,351 @@
+internal import HoldfastDirectory
+internal import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastLinearizability
+internal import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// The end of a run without faults: every caller must get an answer, the cluster must become complete, and logs must
+/// agree.
+extension Simulation {
+    /// The cluster must have recovered within this time after the last fault.
+    private static let bound: Span = .seconds(30)
+
+    func checkProgress() {
+        switch phase {
+        case .chaos: return endChaos()
+        case .healing(let until):
+            if hasRecovered { return scenario.endsWithRestart ? restartAll() : finish() }
+            if now >= until {
+                return fail("no progress: \(obstacle) \(Self.bound.milliseconds / 1_000) s after the last fault")
+            }
+        case .restarted(let until):
+            if hasRecovered { return finish() }
+            if now >= until { return fail("no progress after a restart of all nodes: \(obstacle)") }
+        case .over: return
+        }
+        after(.milliseconds(50)) { $0.checkProgress() }
+    }
+
+    private func endChaos() {
+        log("faults are over")
+        phase = .healing(until: now + Self.bound)
+        network.healAll()
+        for host in hosts {
+            host.nextWriteFails = false
+            host.empty()
+            host.stuckUntil = .zero
+            if host.isPaused { resume(host) }
+            verify(host)
+            if host.runsOlderCode, host.isRunning { crash(host, isNoticed: true, because: "upgrade") }
+            if !host.isRunning, !host.isGone, host.starts > 0 { restart(host, after: span(1, 200)) }
+        }
+        let entities = entities(withLimits: false)
+        for (offset, entity) in entities.enumerated() {
+            callers[offset % callers.count].required.append(
+                Caller.RequiredOperation(action: .increment(by: 1), entity: entity))
+            callers[(offset + 1) % callers.count].required.append(
+                Caller.RequiredOperation(action: .read, entity: entity))
+        }
+        awaitRecovery()
+    }
+
+    private func entities(withLimits: Bool) -> [[UInt8]] {
+        var names = (0..<scenario.entities).map { Array("c\($0)".utf8) }
+        if withLimits {
+            let limited = Set(history.map(\.entity).filter { $0.hasPrefix("limit") })
+            names += limited.sorted().map { Array($0.utf8) }
+        }
+        return names
+    }
+
+    private func awaitRecovery() {
+        for number in callers.indices where callers[number].operation == nil { next(number, after: span(1, 20)) }
+        isSettled = false
+        operatorTasks.ask(.status)
+        after(.milliseconds(50)) { $0.checkProgress() }
+    }
+
+    func settled(_ body: [UInt8]) {
+        guard !isChaos, let status = try? JSON.decode(ClusterStatus.self, from: body) else { return }
+        isSettled = status.isSettled && status.members.allSatisfy { $0.status == .up || $0.status == .removed }
+        if !isSettled {
+            lastStatus = status
+            operatorTasks.ask(.status)
+        }
+    }
+
+    // MARK: Recovery
+
+    private var hasRecovered: Bool {
+        isSettled && callers.allSatisfy { $0.operation == nil && $0.required.isEmpty } && hasCaughtUp && areReadersDone
+            && isWrongStateCompared
+            && operatorTasks.open.isEmpty && unfinishedWork == nil
+            && hosts.allSatisfy { !$0.isRunning || $0.writing == nil }
+    }
+
+    /// A shard's open messages, timers and effects.
+    private var unfinishedWork: String? {
+        // Work that a removed node still has of a shard does not count.
+        for host in hosts where host.isRunning && !watch.isRemoved(host.node) {
+            if let work = host.engine?.unfinishedWork { return "node \(host.node!) has still to do \(work)," }
+        }
+        return nil
+    }
+
+    /// Every replica of every group has applied everything that is committed.
+    private var hasCaughtUp: Bool { straggler == nil }
+
+    private var straggler: String? {
+        // A removed node may not have learned of it.
+        for host in hosts where host.isRunning && !watch.isRemoved(host.node) {
+            for group in host.disk.groups.keys.sorted() {
+                guard let applied = host.engine?.applied(of: group), applied.rawValue < watch.count(group) else {
+                    continue
+                }
+                let raft = host.engine?.raft(of: group)
+                return "node \(host.node!) has applied \(applied) of \(watch.count(group)) entries of group \(group): "
+                    + "term \(raft?.term ?? .zero), \(raft?.role ?? .follower), leader \(raft?.leader?.description ?? "unknown"), "
+                    + "last \(raft?.lastIndex ?? .zero), commit \(raft?.commit ?? .zero), members \(raft?.configuration.members ?? [])"
+                    + (raft?.isQuiescent == true ? ", at rest," : ",")
+            }
+        }
+        return nil
+    }
+
+    private var obstacle: String {
+        logReplicas()
+        if let caller = callers.first(where: { $0.operation != nil || !$0.required.isEmpty }) {
+            let what = caller.operation.map { "\($0.entity.text), \($0.attempts) attempts" }
+            return "caller \(caller.number) still waits for an answer (\(what ?? "not begun")),"
+        }
+        if !operatorTasks.open.isEmpty, operatorTasks.open.contains(where: { $0.goal != .status }) {
+            return "\(operatorTasks.open.map { "\($0.goal)" }) is not done"
+        }
+        if !isSettled {
+            let shards = (lastStatus?.shards ?? []).filter {
+                $0.owner == nil || $0.voters != $0.wanted || !$0.learners.isEmpty
+            }
+            let open = shards.map {
+                "\($0.shard): owner \($0.owner?.description ?? "none"), voters \($0.voters), learners \($0.learners), wanted \($0.wanted)"
+            }
+            let members = (lastStatus?.members ?? []).map { member in
+                let host = hostOfNode[member.node].map { hosts[$0] }
+                return "\(member.node) \(member.status)\(host?.isRunning == true ? "" : " (no process)")"
+            }
+            return
+                "the cluster is not whole (\(open.joined(separator: "; ")); members \(members.joined(separator: ", "))),"
+        }
+        if !isWrongStateCompared { return "the replicas of group \(wrongState!.group) have not been compared," }
+        return straggler ?? unfinishedWork ?? "nothing is wrong,"
+    }
+
+    /// Logs the state of every replica, and the coordinator's view.
+    private func logReplicas() {
+        for host in hosts where host.isRunning {
+            for group in host.disk.groups.keys.sorted() {
+                guard let raft = host.engine?.raft(of: group) else { continue }
+                log(
+                    "node \(host.node!) group \(group): \(raft.role) in term \(raft.term), last \(raft.lastIndex), commit \(raft.commit), "
+                        + "voters \(raft.configuration.voters), learners \(raft.configuration.learners) since \(raft.configurationIndex)"
+                        + (raft.isQuiescent ? ", at rest" : ""))
+                for peer in raft.progress {
+                    log(
+                        "  node \(peer.node) holds \(peer.matching)\(peer.isActive ? "" : ", silent"): \(raft.flow(to: peer.node))"
+                    )
+                }
+            }
+            for line in host.engine.map({ $0.waiting + $0.planning }) ?? [] { log(line) }
+        }
+    }
+
+    private func restartAll() {
+        log("every process is killed once more")
+        phase = .restarted(until: now + Self.bound)
+        for host in hosts where host.isRunning {
+            crash(host, isNoticed: true, because: "the end")
+            restart(host, after: span(1, 300))
+        }
+        for (offset, entity) in entities(withLimits: true).enumerated() {
+            callers[offset % callers.count].required.append(Caller.RequiredOperation(action: .read, entity: entity))
+        }
+        awaitRecovery()
+    }
+
+    private func finish() { phase = .over }
+}
+
+/// Checks at the end of a run.
+extension Simulation {
+    func checkEnd() {
+        if let load { judge(load) }
+        for result in CounterCheck().judgeAll(history) {
+            switch result {
+            case .linearizable: break
+            case .violated(let violation):
+                logRecords(of: Array(violation.entity.utf8))
+                fail("not linearizable: \(violation)")
+            case .undecided(let entity, let reason): fail("\(entity) could not be judged: \(reason)")
+            }
+        }
+        for shard in watch.directory.shards where violation == nil {
+            checkIDs(shard.group)
+            checkReplay(shard.group)
+        }
+        if violation == nil { checkErasures() }
+        for host in hosts where violation == nil && host.isRunning && !watch.isRemoved(host.node) { checkDisk(host) }
+    }
+
+    /// Logs the committed records of an entity.
+    private func logRecords(of entity: [UInt8]) {
+        guard let group = watch.group(of: entity) else { return }
+        for entry in watch.log(group) where entry.type == .record {
+            guard let record = try? EntryRecord(encoded: entry.payload), record.entity == entity else { continue }
+            log(
+                "entry \(entry.index) of term \(entry.term): revision \(record.firstRevision), \(record.events.text) for "
+                    + "\(record.request.map { "\($0)" } ?? "nobody"), answered \(record.reply.text)"
+            )
+        }
+    }
+
+    /// Lets the author's load check what callers saw.
+    private func judge(_ load: AuthorLoad) {
+        var records: [EntryRecord] = []
+        for shard in watch.directory.shards {
+            for entry in watch.log(shard.group) where entry.type == .record {
+                guard let record = try? EntryRecord(encoded: entry.payload) else {
+                    return fail("entry \(entry.index) of group \(shard.group) cannot be read")
+                }
+                if !record.entity.isEmpty { records.append(record) }
+            }
+        }
+        if let problem = load.judge(records, observations) { fail(problem) }
+    }
+
+    /// No request id may take effect twice, and older code must not decide after newer.
+    private func checkIDs(_ group: GroupID) {
+        struct Key: Hashable {
+            var entity: [UInt8]
+            var client: UInt64
+            var opened: Int64
+            var number: UInt64
+            var key: [UInt8]
+        }
+        var known: [Key: LogIndex] = [:]
+        var version: UInt32 = 1
+        for entry in watch.log(group) where entry.type == .record {
+            guard let record = try? EntryRecord(encoded: entry.payload) else {
+                return fail("entry \(entry.index) of group \(group) cannot be read")
+            }
+            if let own = record.details?.version {
+                guard own >= version || record.entity.isEmpty else {
+                    return fail(
+                        "entry \(entry.index) of group \(group) was decided by version \(own) of the kind's code after version \(version) had been activated"
+                    )
+                }
+                version = max(version, own)
+            }
+            let key: Key
+            switch record.request {
+            case nil: continue
+            case .session(let request):
+                key = Key(entity: [], client: request.client, opened: request.opened, number: request.number, key: [])
+            case .key(let bytes): key = Key(entity: record.entity, client: 0, opened: 0, number: 0, key: bytes)
+            }
+            if let first = known.updateValue(entry.index, forKey: key) {
+                return fail("a request took effect twice in group \(group): in entries \(first) and \(entry.index)")
+            }
+        }
+    }
+
+    /// Every checkpoint must equal a replay of the log: states, sessions, keys.
+    private func checkReplay(_ group: GroupID) {
+        let log = watch.log(group)
+        let written = hosts.filter { !$0.isDamaged }.compactMap { host in
+            host.disk.groups[group].map { (host, $0) }
+        }.filter { $0.1.base.index > .zero && $0.1.base.index.rawValue <= log.count }
+            .sorted { $0.1.base.index < $1.1.base.index }
+        guard !written.isEmpty else { return }
+        do throws(MalformedBytes) {
+            var machine = try ShardMachine(runtime: runtime, settings: scenario.settings.shard, restored: .newborn)
+            var tables = SimulatedDisk.Tables()
+            for (host, disk) in written {
+                while machine.applied < disk.base.index {
+                    _ = try machine.apply(log[Int(machine.applied.rawValue)])
+                }
+                checkpoint(&machine, into: &tables)
+                var stored = disk.tables
+                if let entity = undetectableWrongState(of: host, group) {
+                    stored.states[entity] = tables.states[entity]
+                }
+                if !tables.agrees(with: stored, by: runtime) {
+                    return fail(
+                        "the checkpoint of group \(group) at \(disk.base.index) on node \(host.node!) is not what a replay of its log gives"
+                            + tables.difference(from: stored))
+                }
+            }
+        } catch {
+            fail("the log of group \(group) cannot be replayed: \(error)")
+        }
+    }
+
+    private func checkpoint(_ machine: inout ShardMachine, into tables: inout SimulatedDisk.Tables) {
+        guard let index = machine.beginCheckpoint() else { return }
+        while true {
+            let loads = machine.loadsForCheckpoint(limit: 1_024)
+            guard !loads.isEmpty else { break }
+            for load in loads {
+                let result = LoadResult(state: tables.states[load.entity])
+                do throws(MalformedBytes) { try machine.loaded(load, result) } catch {
+                    return fail("a replay's own checkpoint cannot be read: \(error)")
+                }
+            }
+        }
+        guard let checkpoint = machine.makeCheckpoint() else { return fail("a replay's checkpoint is not complete") }
+        tables.take(checkpoint)
+        for scrub in checkpoint.scrubs { tables.scrub(scrub) }
+        machine.checkpointWritten(index)
+    }
+
+    /// Each undamaged disk must have the committed log, as far as it goes.
+    private func checkDisk(_ host: SimulatedHost) {
+        guard !host.isDamaged else { return }
+        for (group, disk) in host.disk.groups.sorted(by: { $0.key < $1.key }) {
+            let log = watch.log(group)
+            for (mine, theirs) in zip(disk.entries, log.dropFirst(Int(disk.before.index.rawValue)))
+            where mine.checksum != theirs.checksum {
+                return fail(
+                    "the disk of node \(host.node!) has another entry \(mine.index) of group \(group) than was committed"
+                )
+            }
+        }
+    }
+}
+
+extension SimulatedDisk.Tables {
+    fileprivate func difference(from other: SimulatedDisk.Tables) -> String {
+        for (entity, state) in states.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
+        where other.states[entity] != state {
+            let text = { (state: StoredState?) in
+                state.map {
+                    "\($0.state.text) at \($0.revision) by version \($0.version ?? 0)"
+                } ?? "nothing"
+            }
+            return ": \(entity.text) is \(text(other.states[entity])), not \(text(state))"
+        }
+        return ""
+    }
+
+    /// Whether the tables are equal. Ignores states from other code versions, which are rebuilt before use.
+    fileprivate func agrees(with other: SimulatedDisk.Tables, by runtime: KindRuntime) -> Bool {
+        var (own, others) = (withoutErased(like: other), other.withoutErased(like: self))
+        for entity in Set(states.keys).union(other.states.keys) {
+            guard [states[entity], other.states[entity]].contains(where: { $0.map { !runtime.isOwn($0) } ?? false })
+            else { continue }
+            (own.states[entity], others.states[entity]) = (nil, nil)
+        }
+        return own == others
+    }
+}

@@ -1,0 +1,177 @@
+internal import HoldfastDirectory
+internal import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastShards
+
+/// An operator's tasks, each repeated until it is done.
+struct OperatorTasks {
+    /// Takes the place of a caller's number in a token.
+    static let tokens: UInt64 = 0xFFFF
+
+    enum Goal: Hashable {
+        case register(shards: Int)
+        /// Lets a machine with an empty disk join.
+        case join(host: Int)
+        case remove(NodeID)
+        case move(GroupID, NodeID)
+        /// Checks whether the cluster is complete again.
+        case status
+        /// Uses an entity for a while and then erases it.
+        case erase(Int)
+        /// Activates the newest version of the kind's code for a shard, whatever most of its nodes run.
+        case activate(shard: UInt32)
+    }
+
+    struct OpenTask {
+        var goal: Goal
+        var token: UInt64?
+        var sent: Instant = .zero
+    }
+
+    var open: [OpenTask] = []
+    private var nextToken: UInt64 = 1
+
+    mutating func ask(_ goal: Goal) {
+        guard !open.contains(where: { $0.goal == goal }) else { return }
+        open.append(OpenTask(goal: goal))
+    }
+
+    mutating func newToken() -> UInt64 {
+        nextToken += 1
+        return Self.tokens << 40 | nextToken
+    }
+
+    func goal(_ token: UInt64) -> Goal? { open.first { $0.token == token }?.goal }
+
+    mutating func finish(_ token: UInt64) -> Goal? {
+        guard let position = open.firstIndex(where: { $0.token == token }) else { return nil }
+        return open.remove(at: position).goal
+    }
+
+    /// Called when there was no answer: the next round sends the task again.
+    mutating func release(_ token: UInt64) {
+        guard let position = open.firstIndex(where: { $0.token == token }) else { return }
+        open[position].token = nil
+    }
+}
+
+/// Founding, joining, leaving, moving: an operator's tasks.
+extension Simulation {
+    func found() {
+        let founder = addHost()
+        startCallers()
+        startReaders(readersWanted)
+        startErasures()
+        startFaults()
+        boot(founder, node: NodeID(1)) { engine in
+            engine.found(name: "node-1", address: address(of: founder))
+        }
+        for _ in 1..<scenario.nodes { operatorTasks.ask(.join(host: addHost().number)) }
+        // Some clusters create their shards while the founder is alone.
+        if chance(1, of: 3) { operatorTasks.ask(.register(shards: scenario.shards)) }
+        after(.milliseconds(60)) { $0.operate() }
+        after(scenario.chaos) { $0.checkProgress() }
+    }
+
+    private func operate() {
+        if watch.directory.kinds.isEmpty, watch.directory.membersUp.count >= min(3, scenario.nodes) {
+            operatorTasks.ask(.register(shards: scenario.shards))
+        }
+        for position in operatorTasks.open.indices { sendTask(position) }
+        after(.milliseconds(120)) { $0.operate() }
+    }
+
+    func activateEarly() {
+        guard let kind = watch.directory.kinds.first else { return }
+        tally.note(.earlyActivation)
+        for shard in 0..<kind.shards { operatorTasks.ask(.activate(shard: UInt32(shard))) }
+    }
+
+    private func sendTask(_ position: Int) {
+        guard position < operatorTasks.open.count else { return }
+        let task = operatorTasks.open[position]
+        guard task.token == nil || now - task.sent > .milliseconds(1_800) else { return }
+        guard let host = pick(hosts.filter { $0.isRunning && !$0.isPaused && !$0.isDamaged }),
+            let request = request(for: task.goal)
+        else { return }
+        let token = operatorTasks.newToken()
+        operatorTasks.open[position].token = token
+        operatorTasks.open[position].sent = now
+        turn(host) { $0.request(request, token: token) }
+    }
+
+    private func request(for goal: OperatorTasks.Goal) -> Request? {
+        let command: DirectoryCommand
+        switch goal {
+        case .status: return .cluster(.status)
+        case .erase(let number): return erasureRequest(number)
+        case .activate(let shard):
+            return .shard(
+                ShardQuestion(
+                    kind: runtime.name, shard: shard, topic: .activate(version: runtime.version, isDryRun: false)))
+        case .register(let shards):
+            command = .registerKind(name: runtime.name, shards: shards, replication: scenario.replication)
+        case .remove(let node): command = .remove(node: node)
+        case .move(let group, let node): command = .move(group: group, node: node)
+        case .join(let number):
+            let host = hosts[number]
+            command = .join(
+                file: host.disk.identity.file, name: "", address: address(of: host),
+                startCounter: host.disk.identity.starts.count + 1, process: host.process)
+        }
+        guard let body = try? JSON.encode(command) else { return nil }
+        return .cluster(.directory(body))
+    }
+
+    func operatorAnswered(_ token: UInt64, _ response: Response) {
+        if case .erase(let number)? = operatorTasks.goal(token) {
+            if erasureAnswered(number, response) {
+                _ = operatorTasks.finish(token)
+            } else {
+                operatorTasks.release(token)
+            }
+            return
+        }
+        switch response {
+        case .document(let body):
+            guard let goal = operatorTasks.finish(token) else { return }
+            switch goal {
+            case .join(let number): joined(hosts[number], body)
+            case .status: settled(body)
+            case .register, .remove, .move, .erase, .activate: break
+            }
+        case .failed(let failure) where failure.outcome == .invalid:
+            // The directory refused the task, which may be obsolete.
+            guard let goal = operatorTasks.finish(token) else { return }
+            // A lost machine must be removed, however long it takes.
+            if case .remove(let node) = goal, hostOfNode[node].map({ hosts[$0].isGone }) ?? false {
+                operatorTasks.ask(goal)
+            }
+            log("the directory refuses \(goal): \(failure.failure.message)")
+        default: operatorTasks.release(token)
+        }
+    }
+
+    private func joined(_ host: SimulatedHost, _ body: [UInt8]) {
+        guard !host.isRunning, let map = try? JSON.decode(ClusterMap.self, from: body),
+            let member = map.members.first(where: { $0.file == host.disk.identity.file })
+        else { return operatorTasks.ask(.join(host: host.number)) }
+        boot(host, node: member.id) { engine in
+            engine.adopt(name: "")
+            engine.learnPeers(
+                map.members.filter { $0.status != .removed }.map {
+                    EngineOutputs.PeerAddress(node: $0.id, address: $0.address.description)
+                })
+        }
+    }
+
+    /// Removes the node of a machine whose disk is unusable, and lets an empty disk join instead.
+    func replace(_ host: SimulatedHost) {
+        guard !host.isGone else { return }
+        host.isGone = true
+        if let node = host.node { operatorTasks.ask(.remove(node)) }
+        if hosts.count < Network.hostsMax { operatorTasks.ask(.join(host: addHost().number)) }
+    }
+}
