@@ -6,8 +6,8 @@ import Testing
 @Suite struct CrossCheckTests {
     private enum Judgement: Hashable { case right, wrong, open }
 
-    private func judgement(_ verdict: Verdict) -> Judgement {
-        switch verdict {
+    private func judgement(_ result: CheckResult) -> Judgement {
+        switch result {
         case .linearizable: .right
         case .violated: .wrong
         case .undecided: .open
@@ -16,7 +16,7 @@ import Testing
 
     @Test(arguments: [[1], [1, 2, 5], [0, 1, 3], [2, 3, 4, 7]] as [[Int64]])
     func `both judge alike`(amounts: [Int64]) {
-        let search = LinearizationSearch(CounterSpecification())
+        let search = LinearizationSearch()
         let check = CounterCheck()
         var seen: [Judgement: Int] = [:]
         for seed in UInt64(0)..<4_000 {
@@ -55,7 +55,7 @@ import Testing
         var maker = HistoryMaker(seed: 7)
         maker.amounts = [3, -2, 1]
         maker.callers = 40
-        let search = LinearizationSearch(CounterSpecification(), stepsMax: 10)
+        let search = LinearizationSearch(stepsMax: 10)
         #expect(judgement(search.judge(maker.make(40))) == .open)
     }
 

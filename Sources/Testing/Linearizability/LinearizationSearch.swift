@@ -1,29 +1,36 @@
 internal import HoldfastPrimitives
 
-/// Looks for an order of one entity's operations that explains every answer and keeps to the clock.
+/// Looks for an order of one counter's operations that explains every answer and keeps to the clock.
 ///
 /// Exponential at worst, so bounded: for small histories, and to check faster methods against.
 /// - SeeAlso: Wing and Gong, Testing and Verifying Concurrent Objects, 1993; Lowe, Testing for Linearizability, 2017
 ///   (remembering what was done and the state it led to).
-public struct LinearizationSearch<Object: Specification>: Sendable {
-    private let specification: Object
+public struct LinearizationSearch: Sendable {
     private let stepsMax: Int
 
-    public init(_ specification: Object, stepsMax: Int = 1_000_000) {
-        self.specification = specification
+    public init(stepsMax: Int = 1_000_000) {
         self.stepsMax = stepsMax
     }
 
     private struct Configuration: Hashable {
         /// A bit for each operation that has been executed.
         var done: [UInt64]
-        var state: Object.State
+        var state: Int64
+
+        /// The answer; nil if the counter would overflow, and refuses.
+        mutating func execute(_ action: Operation.Action) -> Int64? {
+            guard case .increment(let by) = action else { return state }
+            let (sum, overflow) = state.addingReportingOverflow(by)
+            guard !overflow else { return nil }
+            state = sum
+            return sum
+        }
 
         func has(_ position: Int) -> Bool { done[position >> 6] & (1 << UInt64(position & 63)) != 0 }
         mutating func add(_ position: Int) { done[position >> 6] |= 1 << UInt64(position & 63) }
     }
 
-    public func judge(_ operations: [Operation]) -> Verdict {
+    public func judge(_ operations: [Operation]) -> CheckResult {
         // Operations that did not happen have no place in the order, and reads without an answer show nothing.
         let candidates = operations.filter { operation in
             switch operation.outcome {
@@ -36,7 +43,7 @@ public struct LinearizationSearch<Object: Specification>: Sendable {
         var stack = [
             (
                 Configuration(
-                    done: Array(repeating: 0, count: candidates.count / 64 + 1), state: specification.initial),
+                    done: Array(repeating: 0, count: candidates.count / 64 + 1), state: 0),
                 answered
             )
         ]
@@ -50,7 +57,7 @@ public struct LinearizationSearch<Object: Specification>: Sendable {
                     return .undecided(entity: entity(operations), reason: "no order was found within \(stepsMax) steps")
                 }
                 var next = configuration
-                let answer = specification.execute(candidates[position].action, on: &next.state)
+                let answer = next.execute(candidates[position].action)
                 let isAnswered = candidates[position].outcome != .unknown
                 if isAnswered {
                     guard let answer, candidates[position].outcome == .ok(answer) else { continue }
