@@ -22,23 +22,23 @@ struct FakeJournal {
             """)
     }
 
-    /// Writes what a correct node would write for these acts, in log order.
-    mutating func write(_ acts: [Act], _ names: RequestNames) throws {
+    /// Writes what a correct node would write for these calls, in log order.
+    mutating func write(_ calls: [CounterCall], _ names: RequestNames) throws {
         var revisions: [UInt32: Int64] = [:]
-        for act in acts.sorted(by: { $0.index < $1.index }) {
-            revisions[act.entity, default: 0] += 1
+        for call in calls.sorted(by: { $0.index < $1.index }) {
+            revisions[call.entity, default: 0] += 1
             let (key, client, number): (String, String, String) =
-                switch names.id(caller: Int(act.caller), number: act.number) {
+                switch names.id(caller: Int(call.caller), number: call.number) {
                 case .key(let key): ("'\(String(decoding: key, as: UTF8.self))'", "NULL", "NULL")
                 case .session(let session): ("NULL", "\(Int64(bitPattern: session.client))", "\(session.number)")
                 }
             try execute(
                 """
-                INSERT INTO journal VALUES (NULL, 7, \(act.index), \(act.term), 2, '\(names.entity(Int(act.entity)))',
-                  \(revisions[act.entity]!), '[{"incremented":{"by":\(act.by)}}]', \(key), \(client), NULL, \(number), NULL, 5,
-                  '\(act.value)', 1000, \(act.index * 17), NULL, NULL, NULL, NULL, NULL)
+                INSERT INTO journal VALUES (NULL, 7, \(call.index), \(call.term), 2, '\(names.entity(Int(call.entity)))',
+                  \(revisions[call.entity]!), '[{"incremented":{"by":\(call.by)}}]', \(key), \(client), NULL, \(number), NULL, 5,
+                  '\(call.value)', 1000, \(call.index * 17), NULL, NULL, NULL, NULL, NULL)
                 """)
-            commit = max(commit, Int64(act.index))
+            commit = max(commit, Int64(call.index))
         }
         try execute("UPDATE groups SET commit_index = \(commit)")
     }

@@ -3,7 +3,7 @@ import Testing
 @testable import HoldfastCrashTesting
 
 @Suite struct NemesisPlanTests {
-    private func steps(_ nodes: Int, _ faults: [Fault], seed: UInt64 = 1, count: Int = 600) -> [NemesisPlan.Step] {
+    private func steps(_ nodes: Int, _ faults: [Fault], seed: UInt64 = 1, count: Int = 600) -> [PlannedFault] {
         var settings = CrashTestSettings(seed: seed, folder: "")
         settings.nodes = nodes
         settings.faults = faults
@@ -31,6 +31,11 @@ import Testing
         }
         for fault in Fault.allCases { #expect(steps.count { $0.fault == fault } > 15) }
         #expect(steps.contains { $0.killAgainAfter != nil })
+    }
+
+    @Test func `each fault occurs once before any occurs again`() {
+        let faults = Fault.allCases.filter { $0 != .killall }
+        #expect(Set(steps(3, faults, count: faults.count).map(\.fault)) == Set(faults))
     }
 
     @Test func `every node is struck`() {

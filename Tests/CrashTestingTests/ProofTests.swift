@@ -10,8 +10,8 @@ import Testing
     private final class World {
         let folder = NSTemporaryDirectory() + "/holdfast-proof-\(UUID().uuidString.prefix(8))"
         let names = RequestNames(sessions: [nil, RequestNames.OpenSession(client: .max - 5, opened: 1)])
-        var acts: [[Act]] = [[], []]
-        var last: [Act?] = []
+        var calls: [[CounterCall]] = [[], []]
+        var last: [CounterCall?] = []
         var journals: [FakeJournal] = []
 
         init() throws {
@@ -20,24 +20,26 @@ import Testing
             for round in UInt32(0)..<10 {
                 for caller in 0..<2 {
                     let entity = Int(round + UInt32(caller)) % 2
-                    var act = Act(
+                    var call = CounterCall(
                         entity: UInt32(entity), caller: UInt32(caller), number: round + 1, by: Int32(caller + 1),
                         from: Int64(index) * 10, to: Int64(index) * 10 + 5)
-                    values[entity] += Int64(act.by)
-                    (act.value, act.ending, act.group, act.term, act.index) = (values[entity], .answered, 1, 3, index)
-                    act.revision = UInt64(acts.joined().count { $0.entity == act.entity } + 1)
-                    acts[caller].append(act)
+                    values[entity] += Int64(call.by)
+                    (call.value, call.ending, call.group, call.term, call.index) = (
+                        values[entity], .answered, 1, 3, index
+                    )
+                    call.revision = UInt64(calls.joined().count { $0.entity == call.entity } + 1)
+                    calls[caller].append(call)
                     index += 1
                 }
             }
             for entity in 0..<2 {
-                var read = Act(entity: UInt32(entity), caller: 0, number: 0, by: 0, from: 5_000, to: 5_001)
+                var read = CounterCall(entity: UInt32(entity), caller: 0, number: 0, by: 0, from: 5_000, to: 5_001)
                 (read.value, read.ending) = (values[entity], .answered)
                 last.append(read)
             }
             for node in 1...3 {
                 var journal = try FakeJournal("\(folder)/node\(node)")
-                try journal.write(Array(acts.joined()), names)
+                try journal.write(Array(calls.joined()), names)
                 journals.append(journal)
             }
         }
@@ -48,8 +50,8 @@ import Testing
 
         func prove() throws -> Proof {
             var proof = Proof()
-            proof.judge(acts, last: last, names: names)
-            try proof.examine(folders: journals.map(\.folder), acts: acts, last: last, names: names)
+            proof.judge(calls, last: last, names: names)
+            try proof.examine(folders: journals.map(\.folder), calls: calls, last: last, names: names)
             return proof
         }
     }
@@ -59,6 +61,17 @@ import Testing
         try plant(world)
         let found = try world.prove().findings
         #expect(found.texts.contains { $0.contains(word) }, "line \(line): \(found.texts)")
+    }
+
+    @Test func `the empty entry at which replicas compare their states is no finding`() throws {
+        let world = try World()
+        try world.onAll(
+            """
+            INSERT INTO journal VALUES (NULL, 7, 21, 3, 2, '', 0, '[]', NULL, NULL, NULL, NULL, NULL, 0, 'null', 1000, 1,
+              NULL, NULL, NULL, NULL, NULL);
+            UPDATE groups SET commit_index = 21
+            """)
+        #expect(try world.prove().findings.texts == [])
     }
 
     @Test func `a correct run passes`() throws {
@@ -72,14 +85,14 @@ import Testing
     @Test func `an unanswered increment may be in the journals or not`() throws {
         let world = try World()
         for isThere in [true, false] {
-            var act = world.acts[0][9]
-            (act.ending, act.to) = (.unknown, .max)
-            world.acts[0][9] = act
+            var call = world.calls[0][9]
+            (call.ending, call.to) = (.unknown, .max)
+            world.calls[0][9] = call
             if !isThere {
                 try world.onAll("DELETE FROM journal WHERE log_index >= 19; UPDATE groups SET commit_index = 18")
-                world.acts[1].removeLast()
+                world.calls[1].removeLast()
                 for entity in 0..<2 {
-                    world.last[entity]!.value = world.acts.joined().filter {
+                    world.last[entity]!.value = world.calls.joined().filter {
                         $0.ending == .answered && $0.entity == entity
                     }
                     .map(\.value).max()!
@@ -151,8 +164,8 @@ import Testing
     @Test func `a stale read is found`() throws {
         try finds("not linearizable") { world in
             var read = world.last[0]!
-            (read.value, read.from, read.to) = (world.acts[0][0].value, 4_000, 4_001)
-            world.acts[0].append(read)
+            (read.value, read.from, read.to) = (world.calls[0][0].value, 4_000, 4_001)
+            world.calls[0].append(read)
         }
     }
 

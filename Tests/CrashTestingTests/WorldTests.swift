@@ -30,9 +30,9 @@ extension Int64 {
 @Suite struct HTTPAnswerTests {
     @Test func `an answer is whole only with the length that its head names`() {
         let whole = Array("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}".utf8)
-        #expect(HTTPDoor.parse(whole)?.status == 200)
-        #expect(HTTPDoor.parse(whole)?.body == Array("{}".utf8))
-        for length in 0..<whole.count { #expect(HTTPDoor.parse(Array(whole.prefix(length))) == nil) }
-        #expect(HTTPDoor.parse(Array("nonsense\r\n\r\n".utf8)) == nil)
+        #expect(HTTPCaller.parse(whole)?.status == 200)
+        #expect(HTTPCaller.parse(whole)?.body == Array("{}".utf8))
+        for length in 0..<whole.count { #expect(HTTPCaller.parse(Array(whole.prefix(length))) == nil) }
+        #expect(HTTPCaller.parse(Array("nonsense\r\n\r\n".utf8)) == nil)
     }
 }

@@ -9,6 +9,18 @@ import Testing
         return nil
     }
 
+    @Test func `a message names its sender's kind as caller, and timers and follow-ups have none`() throws {
+        let (sender, receiver) = (EntityTester<Guestbook>(), EntityTester<Guestbook>())
+        (sender.context.caller, receiver.context.caller) = ("alice", "bob")
+        try sender.send(Guestbook.Invite())
+        let message = try #require(sender.messages.first)
+        try sender.answer(message, isTaken: try receiver.receive(message))
+        try sender.fire("later")
+        try receiver.send(Guestbook.Sign())
+        #expect(sender.state.callers == ["alice", nil, nil])
+        #expect(receiver.state.callers == ["guestbook/", "bob"])
+    }
+
     @Test func `a sound entity is told nothing but its replies and refusals`() throws {
         let counter = EntityTester<Counter>()
         #expect(try counter.send(Counter.Increment(by: 3)) == 3)
@@ -184,5 +196,31 @@ private struct Shared: Entity {
 
     struct Touch: Command {
         func decide(_ entity: Shared) -> Decision<Event, Done> { Decision(.touched) }
+    }
+}
+
+/// Records who sent each command.
+private struct Guestbook: Entity {
+    static let kind = "guestbook"
+    static let commands: Commands<Self> = ["invite": Invite.self, "sign": Sign.self]
+    var callers: [String?] = []
+
+    enum Event: Codable, Sendable { case signed(by: String?) }
+
+    mutating func apply(_ event: Event) { if case .signed(let caller) = event { callers.append(caller) } }
+
+    struct Sign: Command {
+        func decide(_: Guestbook, in context: Context) -> Decision<Event, Done> {
+            Decision(.signed(by: context.caller))
+        }
+    }
+
+    struct Invite: Command {
+        func decide(_: Guestbook, in context: Context) -> Decision<Event, Done> {
+            Decision(.signed(by: context.caller)).tell(
+                Guestbook.self, "other", Sign(), replied: Sign(), refused: Sign()
+            )
+            .after(.seconds(1), as: "later", send: Sign())
+        }
     }
 }

@@ -1,6 +1,8 @@
+import Foundation
 import Holdfast
-import HoldfastTesting
 import Testing
+
+@testable import HoldfastTesting
 
 /// An application's entities in the simulator.
 @Suite struct WorkloadTests {
@@ -10,6 +12,20 @@ import Testing
         Counter.Balance()
     } invariant: { counter in
         counter.balance >= 0
+    }
+
+    @Test func `a program's name is looked for in the working folder, where only programs count`() throws {
+        let folder = NSTemporaryDirectory() + "/holdfast-programs-\(UUID().uuidString)"
+        let files = FileManager.default
+        try files.createDirectory(atPath: folder + "/folder", withIntermediateDirectories: true)
+        defer { try? files.removeItem(atPath: folder) }
+        try #require(
+            files.createFile(atPath: folder + "/Bank-1", contents: nil, attributes: [.posixPermissions: 0o755]))
+        try #require(files.createFile(atPath: folder + "/text", contents: nil))
+        #expect(locateProgram("Bank-1", workingFolder: folder) == folder + "/Bank-1")
+        for name in ["folder", "text", "missing", "./Bank-1"] {
+            #expect(locateProgram(name, workingFolder: folder) == name)
+        }
     }
 
     @Test func `a sound entity passes, under faults and with answers`() async throws {

@@ -1,182 +1,315 @@
-import Foundation
-import HoldfastDirectory
-import HoldfastEngine
-import HoldfastJSON
-import HoldfastLinearizability
-import HoldfastNode
-import HoldfastPrimitives
-import HoldfastProcesses
-import Synchronization
+internal import Foundation
+internal import HoldfastDirectory
+package import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastNode
+package import HoldfastPrimitives
+internal import HoldfastProcesses
+internal import Logging
+internal import Synchronization
+
+/// The settings of a crash test.
+package struct CrashTestSettings: Sendable {
+    package var nodes = 3
+    /// How long faults go on under load.
+    package var duration = Duration.seconds(30)
+    package var faults: [Fault] = [.kill, .killall]
+    /// Divides the undisturbed time between faults.
+    package var pace: Int64 = 1
+    /// Decides the faults and the callers' operations.
+    package var seed: UInt64
+    package var callers = 24
+    package var entities = 200
+    /// How many callers use HTTP, each through one node as long as that answers.
+    package var httpCallers = 6
+    /// The folder for everything; created if missing.
+    package var folder: String
+    /// The program that is tested: this one.
+    package var executable = ownExecutable()
+
+    /// The program that nodes begin with. They are switched between it and `executable` for two thirds of the time,
+    /// then the cluster is finalized. Nil for a single program.
+    package var earlierProgram: String?
+
+    /// How long a node may take from its start to `ready`, and the callers to their last answers.
+    let timeout = Duration.seconds(60)
+
+    package init(seed: UInt64, folder: String) {
+        self.seed = seed
+        self.folder = folder
+    }
+
+    /// The most nodes that may be down at a time, so that the others still serve. One or two nodes cannot serve then
+    /// anyway.
+    var downMax: Int { max(1, (nodes - 1) / 2) }
+}
+
+/// What the callers of a crash test do, and how their answers are checked: counters, or an application's entities.
+package protocol CrashLoad {
+    /// The kinds that the nodes must run.
+    var kinds: [String] { get }
+    /// Runs all callers until `test.isEnding`.
+    mutating func runCallers(in test: CrashTest) async
+    /// Reads every entity, once the cluster has recovered.
+    mutating func readAll(in test: CrashTest) async
+    /// Compares the journals in the nodes' folders with what callers saw.
+    mutating func check(_ folders: [String], in test: CrashTest, _ report: inout CrashTestReport) throws
+}
 
 /// A crash test: starts real nodes, loads them, causes faults, waits until they have recovered, and checks everything.
-package struct CrashTest: Sendable {
-    let settings: CrashTestSettings
-    /// Gets progress messages.
+package final class CrashTest: Sendable {
+    package let settings: CrashTestSettings
+    let fleet: Fleet
+    /// The cluster before the first fault.
+    let map: ClusterMap
     let progress: @Sendable (String) -> Void
+    /// Several, as real callers belong to several programs.
+    private let clients: [Cluster]
+    private let start = ContinuousClock.now
+    private let faultsEnded = Atomic<Int64>(.max)
+    private let findings = Mutex(Findings())
+    private let unanswered = Mutex<[String: Int]>([:])
+
+    /// The time-out of one call, in which the client makes several attempts.
+    static let callTimeout = Duration.seconds(5)
 
     /// - Throws: if the test cannot be set up. Later problems are in the report.
-    package init(settings: CrashTestSettings, progress: @escaping @Sendable (String) -> Void) {
-        self.settings = settings
-        self.progress = progress
-    }
-
-    package func run() async throws -> CrashTestReport {
+    package static func run(
+        _ load: inout some CrashLoad, settings: CrashTestSettings, progress: @escaping @Sendable (String) -> Void
+    ) async throws -> CrashTestReport {
         try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
         let fleet = try await Fleet.make(settings)
+        var clients: [Cluster] = []
+        let test: CrashTest
         do {
-            var report = try await run(fleet)
-            await fleet.endAll()
-            await fleet.removeNetwork()
-            if report.passed {
-                await fleet.unmountAll()
-            } else if !fleet.disks.isEmpty {
-                report.notes.append(
-                    "the nodes' files are on file systems of memory: look at them before you unmount disk1 …")
+            progress("starting \(settings.nodes) nodes in \(settings.folder)")
+            for position in 0..<fleet.count { try await fleet.startUntilReady(position) }
+            let silent = Logger(label: "holdfast.client", factory: { _ in SwiftLogNoOpLogHandler() })
+            for _ in 0..<min(4, settings.callers) {
+                clients.append(try await Cluster.connect(to: fleet.addresses, timeout: .seconds(30), logger: silent))
             }
-            return report
+            test = try await CrashTest(settings, fleet, clients, kinds: load.kinds, progress)
         } catch {
+            for client in clients { await client.close() }
             await fleet.endAll()
-            await fleet.removeNetwork()
             throw error
         }
-    }
-
-    private func run(_ fleet: Fleet) async throws -> CrashTestReport {
-        var report = CrashTestReport(seed: settings.seed, nodes: settings.nodes)
-        var findings = Findings()
-        progress("starting \(settings.nodes) nodes in \(settings.folder)")
-        for position in 0..<fleet.count { try await fleet.startUntilReady(position) }
-        if settings.faults.contains(.full), fleet.disks.isEmpty {
-            report.notes.append("full: skipped, as this user cannot mount a file system here")
-        }
-        if settings.faults.contains(.netns), fleet.network == nil {
+        var report = await test.run(&load)
+        await fleet.endAll()
+        if report.passed {
+            for disk in fleet.disks { await disk.unmount() }
+        } else if !fleet.disks.isEmpty {
             report.notes.append(
-                "netns: skipped, as this user cannot make network namespaces here, or `ip` is not installed")
+                "the nodes' files are on file systems of memory: look at them before you unmount disk1 …")
         }
-        let clock = RunClock()
-        let workload = try await Workload.connect(settings, to: fleet, clock: clock)
-        let cluster = workload.clusters[0]
-        try await cluster.waitFor(members: settings.nodes, timeout: settings.patience)
-        try await cluster.waitUntilSettled(timeout: settings.patience)
-        await fleet.waitUntilSpread(cluster)
-
-        progress("load and faults for \(settings.duration)")
-        let begin = clock.now
-        let (acts, outcome, end) = await load(workload, fleet, clock, &findings)
-        report.seconds = Double(end - begin) / 1e9
-        measure(acts, outcome.records, &report)
-        measureHTTP(acts.enumerated().filter { workload.isByHTTP($0.offset) }.map(\.element), outcome.records, &report)
-        report.notes += outcome.notes
-        (report.flips, report.pointsReached) = (outcome.flips, outcome.pointsReached)
-        for text in outcome.findings + workload.state.wrongAnswers { findings.add(text) }
-        report.attemptsUnanswered = workload.state.attemptsUnanswered
-        report.resent = workload.state.resent.load(ordering: .relaxed)
-
-        progress("coming to rest")
-        let last = await rest(workload, fleet, &findings)
-        await workload.close()
-        progress("proving")
-        var proof = Proof()
-        proof.judge(acts, last: last, names: workload.names)
-        do throws(ChildError) {
-            try proof.examine(folders: await fleet.folders, acts: acts, last: last, names: workload.names)
-        } catch {
-            findings.add("\(error)")
-        }
-        findings.add(proof.findings)
-        (report.entitiesJudged, report.entriesCompared) = (proof.entitiesJudged, proof.entriesCompared)
-        report.replicasCompared = proof.replicas
-        findings.add(await fleet.stopAll())
-        report.findings = findings.texts
-        report.findingsCount = findings.count
-        report.passed = findings.count == 0
-        if !report.passed || settings.keepsHistory { keepHistory(acts, last, workload.names) }
         return report
     }
 
-    // MARK: Load
-
-    /// Runs callers and faults until the time is over, and then waits for the last answers.
-    private func load(
-        _ workload: Workload, _ fleet: Fleet, _ clock: RunClock, _ findings: inout Findings
-    ) async -> (acts: [[Act]], outcome: Nemesis.Outcome, end: Int64) {
-        let state = workload.state
-        async let running = workload.run()
-        let nemesis = Nemesis(
-            settings: settings, fleet: fleet, cluster: workload.clusters[workload.clusters.count - 1], clock: clock,
-            progress: progress)
-        var outcome = Nemesis.Outcome()
-        do {
-            outcome = try await nemesis.run(until: clock.now + settings.duration.nanoseconds)
-        } catch {
-            findings.add("\(error)")
+    /// Waits until the cluster is complete and its shards are spread, as killing a node without shards proves little.
+    private init(
+        _ settings: CrashTestSettings, _ fleet: Fleet, _ clients: [Cluster], kinds: [String],
+        _ progress: @escaping @Sendable (String) -> Void
+    ) async throws {
+        let cluster = clients[0]
+        try await cluster.waitFor(members: settings.nodes, timeout: settings.timeout)
+        let map = try await cluster.clusterMap(timeout: .seconds(30))
+        let known = map.kinds.map(\.name).sorted()
+        guard kinds.allSatisfy(known.contains) else {
+            throw ChildError(
+                "\(settings.earlierProgram ?? settings.executable) runs nodes with \(known), and not all of \(kinds)")
         }
-        // All nodes are up, so every waiting caller must get an answer now.
-        state.isEnding.store(true, ordering: .relaxed)
-        let end = clock.now
-        let patience = Task {
-            try await Task.sleep(for: settings.patience)
-            state.isOver.store(true, ordering: .relaxed)
+        try await cluster.waitUntilSettled(timeout: settings.timeout)
+        _ = await waitUntil(within: .seconds(15), every: .milliseconds(50)) {
+            guard let map = try? await cluster.clusterMap(timeout: .seconds(2)) else { return false }
+            return Set(map.owners.filter { $0 != 0 }).count >= min(settings.nodes, map.owners.count)
         }
-        let acts = await running
-        patience.cancel()
-        let left = acts.joined().count { $0.ending == .unknown }
-        if left > 0 { findings.add("\(left) increments were never answered, although all nodes are up") }
-        return (acts, outcome, end)
+        self.settings = settings
+        self.fleet = fleet
+        self.map = map
+        self.progress = progress
+        self.clients = clients
     }
 
-    private func measure(_ acts: [[Act]], _ records: [FaultRecord], _ report: inout CrashTestReport) {
-        for act in acts.joined() {
-            if act.ending == .unknown { report.outcomesUnknown += 1; continue }
-            report.operations += 1
-            if act.isIncrement { report.incrementsAcknowledged += 1 } else { report.readsAnswered += 1 }
-        }
-        report.operationsPerSecond = report.seconds > 0 ? Double(report.operations) / report.seconds : 0
-        for record in records {
-            report.faults[record.fault.rawValue, default: 0] += 1
-            report.killedAgain += record.wasKilledAgain ? 1 : 0
-        }
-        report.startMilliseconds = Spread(nanoseconds: records.flatMap { $0.startTimes.map(\.nanoseconds) })
-        let gaps = WriteGaps(acts)
-        for fault in Fault.allCases {
-            let all = gaps.gaps(records, of: fault)
-            report.writeGapByShardMilliseconds[fault.rawValue] = Spread(nanoseconds: all.map(\.nanoseconds))
-            let slowest = Dictionary(grouping: all, by: \.fault).values.map { $0.map(\.nanoseconds).max()! }
-            report.writeGapMilliseconds[fault.rawValue] = Spread(nanoseconds: slowest)
+    private func run(_ load: inout some CrashLoad) async -> CrashTestReport {
+        progress("load and faults for \(settings.duration), seed \(settings.seed)")
+        async let faults = causeFaults()
+        await load.runCallers(in: self)
+        var report = await faults
+        report.attemptsUnanswered = unanswered.withLock { $0 }
+
+        progress("waiting for the cluster to recover")
+        await waitForRecovery()
+        await waitForWork()
+        await load.readAll(in: self)
+        let folders = await fleet.folders
+        await waitForCommits(in: folders)
+        for client in clients { await client.close() }
+
+        progress("checking answers and journals")
+        do { try load.check(folders, in: self, &report) } catch { fail("\(error)") }
+        await stopNodes()
+        (report.findings, report.findingsCount) = findings.withLock { ($0.texts, $0.count) }
+        report.passed = report.findingsCount == 0
+        return report
+    }
+
+    private func causeFaults() async -> CrashTestReport {
+        defer { faultsEnded.store(now, ordering: .relaxed) }
+        return await Nemesis(self, cluster: clients[clients.count - 1]).run()
+    }
+
+    // MARK: For callers and checks
+
+    /// Nanoseconds since the test began.
+    package var now: Int64 { (ContinuousClock.now - start).nanoseconds }
+
+    /// Whether faults are over, so that callers begin nothing new.
+    package var isEnding: Bool { faultsEnded.load(ordering: .relaxed) != .max }
+
+    package func fail(_ finding: String) { findings.withLock { $0.add(finding) } }
+
+    package func fail(_ more: Findings) { findings.withLock { $0.add(more) } }
+
+    package func generator(of caller: Int) -> RandomGenerator {
+        RandomGenerator(seed: settings.seed &+ UInt64(caller + 1) &* 0x9E37_79B9)
+    }
+
+    /// Runs `body` concurrently for each number below `count`, and returns the results in that order.
+    package func concurrently<Value: Sendable>(_ count: Int, _ body: @escaping @Sendable (Int) async -> Value) async
+        -> [Value]
+    {
+        await withTaskGroup(of: (number: Int, value: Value).self) { group in
+            for number in 0..<count { group.addTask { (number, await body(number)) } }
+            var results: [(number: Int, value: Value)] = []
+            for await result in group { results.append(result) }
+            return results.sorted { $0.number < $1.number }.map(\.value)
         }
     }
 
-    /// How long callers over HTTP waited whose node had no fault while another one had.
-    private func measureHTTP(_ acts: [[Act]], _ records: [FaultRecord], _ report: inout CrashTestReport) {
-        var slowest: [Fault: [Int64]] = [:]
-        for record in records where record.restartedAt != .max {
-            let waits = acts.joined().filter { act in
-                act.ending == .answered && act.from >= record.at && act.from < record.restartedAt
-                    && !record.victims.contains(Int(act.caller) % settings.nodes)
+    package func perform(_ request: Request, as caller: Int) async -> Response {
+        await clients[caller % clients.count].perform(request, timeout: Self.callTimeout)
+    }
+
+    /// Repeats a command until it is answered or rejected. Nil if that takes too long after the last fault.
+    package func untilAnswered(_ send: (_ attempt: Int) async -> Response) async -> Response? {
+        var attempt = 0
+        while now - faultsEnded.load(ordering: .relaxed) < settings.timeout.nanoseconds {
+            let response = await send(attempt)
+            guard case .failed(let failure) = response else { return response }
+            count(failure)
+            if failure.outcome == .invalid { return response }
+            attempt += 1
+        }
+        return nil
+    }
+
+    /// Counts an attempt without an answer, by its error.
+    func count(_ failure: RequestFailure) {
+        let outcome =
+            switch failure.outcome {
+            case .notCommitted: "not committed"
+            case .unknown: "outcome unknown"
+            case .invalid: "invalid"
             }
-            if let longest = waits.map({ $0.to - $0.from }).max() { slowest[record.fault, default: []].append(longest) }
+        unanswered.withLock { $0["\(outcome), \(failure.failure.code)", default: 0] += 1 }
+    }
+
+    // MARK: After the last fault
+
+    /// Waits until all nodes are up and every replica has all entries.
+    private func waitForRecovery() async {
+        let hasRecovered = await waitUntil(within: settings.timeout, every: .milliseconds(50)) {
+            guard let status = try? await clients[0].status(timeout: .seconds(2)) else { return false }
+            return status.isSettled && status.members.allSatisfy { $0.status == .up || $0.status == .removed }
+                && status.shards.allSatisfy { $0.behind.allSatisfy { $0.entries == 0 } }
         }
-        for (fault, times) in slowest { report.httpAnswerMilliseconds[fault.rawValue] = Spread(nanoseconds: times) }
+        if !hasRecovered { fail("the cluster has not settled within \(settings.timeout) of the last fault") }
     }
 
-    // MARK: Rest
-
-    /// Waits until every replica has everything, and reads every entity.
-    private func rest(_ workload: Workload, _ fleet: Fleet, _ findings: inout Findings) async -> [Act?] {
-        let cluster = workload.clusters[0]
-        if !(await fleet.waitForRest(cluster)) {
-            findings.add("the cluster has not settled within \(settings.patience) of the last fault")
+    /// Waits until shards have delivered every message, performed every effect and fired every timer, except repeating
+    /// ones and those of a minute or more. What is left after `settings.timeout`, or is parked, is a problem.
+    private func waitForWork() async {
+        var left: [String] = []
+        let isDone = await waitUntil(within: settings.timeout, every: .milliseconds(100)) {
+            left = []
+            // Of all kinds, as messages may go to any.
+            for kind in map.kinds.map(\.name) {
+                do throws(Failure) {
+                    left += try await clients[0].questions(about: kind, timeout: .seconds(5)).work().filter {
+                        $0.work.isShort
+                    }.map { "\($0.shard)-\($0.work.summary)" }
+                } catch {
+                    left.append("\(kind) does not say what its shards have still to do: \(error)")
+                }
+            }
+            return left.isEmpty
         }
-        let last = await workload.readAll()
-        let unread = last.count { $0 == nil }
-        if unread > 0 { findings.add("\(unread) entities could not be read at the end") }
-        findings.add(await fleet.waitForCommits())
-        return last
+        if !isDone { for text in left { fail("left undone \(settings.timeout) after the last fault: \(text)") } }
     }
 
-    private func keepHistory(_ acts: [[Act]], _ last: [Act?], _ names: RequestNames) {
-        let operations = (acts + [last.compactMap { $0 }]).joined().map { $0.operation(names) }
-        guard let bytes = try? HistoryFormat.encode(operations) else { return }
-        _ = FileManager.default.createFile(atPath: settings.folder + "/history.jsonl", contents: Data(bytes))
+    /// The files must say within seconds that everything is committed.
+    private func waitForCommits(in folders: [String]) async {
+        var difference: String?
+        let isEqual = await waitUntil(within: .seconds(10), every: .milliseconds(100)) {
+            difference = Self.differenceOfCommits(folders)
+            return difference == nil
+        }
+        if !isEqual { fail(difference ?? "the files do not agree on what is committed") }
     }
+
+    private static func differenceOfCommits(_ folders: [String]) -> String? {
+        var commits: [UInt32: (node: Int, commit: Int64)] = [:]
+        do throws(ChildError) {
+            for (position, folder) in folders.enumerated() {
+                for group in try JournalScan(folder: folder).groups() {
+                    if let (node, commit) = commits[group.group], commit != group.commit {
+                        return "\(group.shard): the file of node\(node + 1) says that \(commit) is committed, "
+                            + "that of node\(position + 1) says \(group.commit)"
+                    }
+                    commits[group.group] = (position, group.commit)
+                }
+            }
+            // All may be equally late, and a single node has no other to differ from.
+            guard let folder = folders.first else { return nil }
+            let scan = try JournalScan(folder: folder)
+            let last = try scan.lastEntries()
+            for group in try scan.groups() {
+                guard let last = last[group.replica], last > group.commit else { continue }
+                return
+                    "\(group.shard): the file of node1 says that \(group.commit) is committed, and has entries up to \(last)"
+            }
+            return nil
+        } catch {
+            return "\(error)"
+        }
+    }
+
+    /// Every node must end on SIGTERM.
+    private func stopNodes() async {
+        for position in 0..<fleet.count {
+            guard let (exit, time) = try? await fleet.terminate(position), exit != .code(0) else { continue }
+            fail(
+                "node\(position + 1): \(exit.map { "\($0)" } ?? "no end") \(time) after SIGTERM at the end of the run")
+        }
+    }
+}
+
+extension ShardWork {
+    /// False for repeating timers, and for those that are due too late for a test.
+    fileprivate var isShort: Bool {
+        guard let due else { return true }
+        let (span, isFar) = due.subtractingReportingOverflow(since)
+        return every == nil && !isFar && span < 60_000
+    }
+
+    fileprivate var summary: String {
+        let target = toKind.map { " to \($0)/\(toEntity ?? "")" } ?? ""
+        return
+            "\(number), a \(type) of \(entity)\(target): \(name ?? command ?? ""), tried \(attempts) times\(parked.map { "; parked: \($0)" } ?? "")"
+    }
+}
+
+extension Duration {
+    /// Whole nanoseconds.
+    var nanoseconds: Int64 { components.seconds * 1_000_000_000 + components.attoseconds / 1_000_000_000 }
 }

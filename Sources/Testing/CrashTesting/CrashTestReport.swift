@@ -14,7 +14,7 @@ package struct CrashTestReport: Encodable, Sendable {
     var operationsPerSecond = 0.0
     /// Attempts without an answer, by error.
     var attemptsUnanswered: [String: Int] = [:]
-    var faults: [String: Int] = [:]
+    package var faults: [String: Int] = [:]
     /// Nodes that were killed again while they started.
     var killedAgain = 0
     /// The time from a fault to the first increment that the next owner acknowledged: the slowest shard of each fault,
@@ -36,44 +36,25 @@ package struct CrashTestReport: Encodable, Sendable {
     /// Notes for the reader, such as faults that are not possible here.
     var notes: [String] = []
     /// All problems; empty if the run passed.
-    var findings: [String] = []
+    package var findings: [String] = []
     var findingsCount = 0
     /// The folder of journals, logs and history; nil if it was deleted.
     package var folder: String?
 
-    init(seed: UInt64, nodes: Int) {
-        self.seed = seed
-        self.nodes = nodes
-    }
+    /// The faults as they happened. Not part of the JSON.
+    var records: [FaultRecord] = []
 
     private enum CodingKeys: String, CodingKey {
-        case passed, seed, nodes, seconds, operations
-        case incrementsAcknowledged
-        case readsAnswered
-        case outcomesUnknown
-        case resent
-        case operationsPerSecond
-        case attemptsUnanswered
-        case faults
-        case killedAgain
-        case writeGapMilliseconds
-        case writeGapByShardMilliseconds
-        case httpAnswerMilliseconds
-        case startMilliseconds
-        case entitiesJudged
-        case replicasCompared
-        case entriesCompared
-        case flips, notes, findings
-        case pointsReached
-        case findingsCount
-        case folder
+        case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
+        case operationsPerSecond, attemptsUnanswered, faults, killedAgain
+        case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
+        case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,
+            folder
     }
-}
 
-extension CrashTestReport {
     /// The report as text.
     package var lines: [String] {
-        var lines = ["seed \(seed), \(nodes) nodes, \(one(seconds)) s"]
+        var lines = ["seed \(seed), \(nodes) nodes, \(rounded(seconds)) s"]
         let faultList = faults.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }.joined(separator: ", ")
         lines.append(
             "faults:          \(faultList.isEmpty ? "none" : faultList)"
@@ -116,8 +97,140 @@ extension CrashTestReport {
     }
 
     private func text(_ spread: Spread) -> String {
-        "median \(one(spread.median)) ms, worst \(one(spread.worst)) ms of \(spread.count)"
+        "median \(rounded(spread.median)) ms, worst \(rounded(spread.worst)) ms of \(spread.count)"
     }
 
-    private func one(_ value: Double) -> String { "\((value * 10).rounded() / 10)" }
+    private func rounded(_ value: Double) -> String { "\((value * 10).rounded() / 10)" }
+}
+
+/// Problems: the first ones as text, and the number of all.
+package struct Findings: Sendable {
+    package private(set) var texts: [String] = []
+    private(set) var count = 0
+    private static let textsMax = 20
+
+    mutating func add(_ text: String) {
+        count += 1
+        if texts.count < Self.textsMax { texts.append(text) }
+    }
+
+    mutating func add(_ other: Findings) {
+        for text in other.texts { add(text) }
+        count += other.count - other.texts.count
+    }
+}
+
+/// The results of bits that were flipped in nodes' files.
+struct FlipCounts: Hashable, Sendable, Encodable {
+    var made = 0
+    /// The node refused to start from its file.
+    var refused = 0
+    /// `journal verify` found it; the node would have found it later.
+    var verified = 0
+    /// The file is valid, and the node served from it.
+    var harmless = 0
+}
+
+/// One fault as it happened. Times are nanoseconds on the run's clock.
+struct FaultRecord: Sendable {
+    var fault: Fault
+    /// Positions of the affected nodes.
+    var victims: [Int]
+    var at: Int64
+    /// The groups of shards that the victims owned just before, if known.
+    var groups: [UInt32] = []
+    /// When the victims were restarted or resumed.
+    var restartedAt: Int64 = .max
+    /// How long each started node took from its start to `ready`.
+    var startTimes: [Duration] = []
+    /// Whether a victim was killed again while it started.
+    var wasKilledAgain = false
+}
+
+/// How long writes stopped on shards whose owner had a fault: until the first increment that was acknowledged in a
+/// later term.
+///
+/// Acknowledgements in the old term do not count, as they may have been on their way already.
+struct WriteGaps {
+    /// One shard in one fault.
+    struct Gap: Hashable, Sendable {
+        /// The fault's position in the list.
+        var fault: Int
+        var group: UInt32
+        var nanoseconds: Int64
+    }
+
+    private struct Acknowledgement {
+        var to: Int64
+        var from: Int64
+        var term: UInt64
+    }
+
+    private var byGroup: [UInt32: [Acknowledgement]] = [:]
+
+    init(_ calls: [[CounterCall]]) {
+        for call in calls.joined() where call.isIncrement && call.ending == .answered {
+            byGroup[call.group, default: []].append(Acknowledgement(to: call.to, from: call.from, term: call.term))
+        }
+        for group in byGroup.keys { byGroup[group]!.sort { $0.to < $1.to } }
+    }
+
+    /// The gaps of all faults of one kind. For `killall`, they begin when the nodes are started again.
+    func gaps(_ records: [FaultRecord], of fault: Fault) -> [Gap] {
+        var gaps: [Gap] = []
+        for (position, record) in records.enumerated() where record.fault == fault {
+            let start = fault == .killall ? record.restartedAt : record.at
+            // A fault of all nodes affects all groups.
+            let groups = fault == .killall ? byGroup.keys.sorted() : record.groups
+            for group in groups {
+                guard let gap = gap(group, struckAt: record.at, measuredFrom: start, fault: position) else { continue }
+                gaps.append(gap)
+            }
+        }
+        return gaps
+    }
+
+    /// Nil if the shard's owner was not affected, as it continued in the same term, or if no caller wrote there
+    /// afterwards. Requests without an answer are reported elsewhere.
+    private func gap(_ group: UInt32, struckAt: Int64, measuredFrom start: Int64, fault: Int) -> Gap? {
+        let acknowledgements = byGroup[group] ?? []
+        let first = firstAfter(struckAt, in: acknowledgements)
+        let before = first > 0 ? acknowledgements[..<first].lazy.map(\.term).max()! : 0
+        for acknowledgement in acknowledgements[first...] {
+            if acknowledgement.term > before {
+                return Gap(fault: fault, group: group, nanoseconds: max(0, acknowledgement.to - start))
+            }
+            if acknowledgement.term == before, acknowledgement.from > struckAt { return nil }
+        }
+        return nil
+    }
+
+    private func firstAfter(_ instant: Int64, in acknowledgements: [Acknowledgement]) -> Int {
+        var (low, high) = (0, acknowledgements.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if acknowledgements[middle].to <= instant { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
+
+/// Median and worst of some times.
+struct Spread: Hashable, Sendable, Encodable {
+    var median: Double
+    var worst: Double
+    var count: Int
+
+    /// Nil if there are no times.
+    init?(nanoseconds: [Int64]) {
+        guard !nanoseconds.isEmpty else { return nil }
+        let sorted = nanoseconds.sorted()
+        median = Self.milliseconds(sorted[sorted.count / 2])
+        worst = Self.milliseconds(sorted.last!)
+        count = sorted.count
+    }
+
+    private static func milliseconds(_ nanoseconds: Int64) -> Double {
+        (Double(nanoseconds) / 100_000).rounded() / 10
+    }
 }

@@ -1,4 +1,5 @@
 internal import HoldfastEntities
+internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastShards
 internal import HoldfastSimulator
@@ -17,19 +18,16 @@ struct HistoryCheck<E: Entity>: Sendable {
     /// Whether nodes also ran an earlier version of the kind.
     var hasEarlierCode = false
     let coding = EntityCoding<E>()
-    private let messages = MessageTable<E>()
     /// The end of the year 9999.
     private static var farFuture: Moment { Moment(milliseconds: 253_402_300_799_000) }
-
-    init(invariant: @escaping @Sendable (E) -> Bool) { self.invariant = invariant }
 
     private func isEarlier(_ version: UInt32) -> Bool { hasEarlierCode && version < E.version }
 
     /// The first few problems of each entity. Records are in the order of their logs.
     func findings(_ records: [EntryRecord], _ seen: [Observation]) -> [String] {
-        var byEntity: [[UInt8]: EntityHistory] = [:]
-        for record in records { byEntity[record.entity, default: EntityHistory()].records.append(record) }
-        for observation in seen { byEntity[observation.entity, default: EntityHistory()].seen.append(observation) }
+        var byEntity: [[UInt8]: ObservedEntity] = [:]
+        for record in records { byEntity[record.entity, default: ObservedEntity()].records.append(record) }
+        for observation in seen { byEntity[observation.entity, default: ObservedEntity()].seen.append(observation) }
         return byEntity.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap { entity, history -> [String] in
             var history = history
             do throws(EntityFlaw) { try check(&history, of: entity) } catch {
@@ -40,8 +38,8 @@ struct HistoryCheck<E: Entity>: Sendable {
     }
 
     /// Replays the entity from its first state on.
-    private func check(_ history: inout EntityHistory, of entity: [UInt8]) throws(EntityFlaw) {
-        history.place()
+    private func check(_ history: inout ObservedEntity, of entity: [UInt8]) throws(EntityFlaw) {
+        history.match()
         history.checkOrder()
         var state = E()
         var revision: UInt64 = 0
@@ -51,20 +49,20 @@ struct HistoryCheck<E: Entity>: Sendable {
             guard record.firstRevision == revision + 1 else {
                 return history.findings.append("revision \(record.firstRevision) comes after revision \(revision)")
             }
-            let ruling = try Ruling(record)
+            let decision = try EncodedDecision(record)
             if let number = MessageNumber(record), !messages.insert(number).inserted {
                 history.findings.append(
-                    "another entity's message took effect twice, the second time at revision \(record.firstRevision): \(ruling)"
+                    "another entity's message took effect twice, the second time at revision \(record.firstRevision): \(decision)"
                 )
             }
             if let seen = history.owner(of: position) {
-                try check(record, ruling, of: history.seen[seen], on: state, &history)
+                try check(record, decision, of: history.seen[seen], on: state, &history)
             } else if !record.isOfShard {
-                history.findings.append("nobody asked for revision \(revision + 1), \(ruling)")
+                history.findings.append("nobody asked for revision \(revision + 1), \(decision)")
             }
-            guard !ruling.events.isEmpty else { continue }
-            state = try coding.applying(ruling.events, of: record.version, to: state)
-            revision += UInt64(ruling.events.count)
+            guard !decision.events.isEmpty else { continue }
+            state = try coding.applying(decision.events, of: record.version, to: state)
+            revision += UInt64(decision.events.count)
             try visit(state, revision, by: record.version, of: entity, &history)
         }
         history.close()
@@ -72,34 +70,35 @@ struct HistoryCheck<E: Entity>: Sendable {
 
     /// A record must be what its command decides, and what its caller was told.
     private func check(
-        _ record: EntryRecord, _ ruling: Ruling, of seen: Observation, on state: E, _ history: inout EntityHistory
+        _ record: EntryRecord, _ decision: EncodedDecision, of seen: Observation, on state: E,
+        _ history: inout ObservedEntity
     ) throws(EntityFlaw) {
         if !isEarlier(record.version) {
             let context = Context(
                 entity: record.entity, revision: record.firstRevision - 1, now: Moment(record.recordedAt),
                 caller: record.caller, request: record.request,
                 salt: record.details?.salt ?? .zero)
-            let decided = try messages.rule(seen.message, on: state, in: context, coding)
-            if decided != ruling {
+            let decided = try coding.decide(encoded: seen.message, on: state, in: context)
+            if decided != decision {
                 history.findings.append(
-                    "\(seen.words) is recorded as \(ruling); on \(text(try coding.encode(state))) it decides \(decided)"
+                    "\(seen.summary) is recorded as \(decision); on \(text(try coding.encode(state))) it decides \(decided)"
                 )
             }
         }
-        let revision = record.firstRevision - 1 + UInt64(ruling.events.count)
+        let revision = record.firstRevision - 1 + UInt64(decision.events.count)
         switch seen.outcome {
         case .replied(let told, let json):
-            if ruling.isRefusal || told != revision || json != ruling.answer {
+            if decision.isRefusal || told != revision || json != decision.answer {
                 history.findings.append(
-                    "\(seen.words) was answered \(text(json)) at revision \(told); recorded is \(ruling) at revision \(revision)"
+                    "\(seen.summary) was answered \(text(json)) at revision \(told); recorded is \(decision) at revision \(revision)"
                 )
             }
         case .refused(let json):
-            guard !ruling.isRefusal || json != ruling.answer else { break }
-            history.findings.append("\(seen.words) was refused \(text(json)); recorded is \(ruling)")
+            guard !decision.isRefusal || json != decision.answer else { break }
+            history.findings.append("\(seen.summary) was refused \(text(json)); recorded is \(decision)")
         case .notCommitted:
-            if !ruling.events.isEmpty {
-                history.findings.append("\(seen.words) was said not to have happened; recorded is \(ruling)")
+            if !decision.events.isEmpty {
+                history.findings.append("\(seen.summary) was said not to have happened; recorded is \(decision)")
             }
         case .unknown: break
         }
@@ -108,7 +107,7 @@ struct HistoryCheck<E: Entity>: Sendable {
     /// Checks a state of the entity: the invariant, and the answers that depend on it.
     /// - Parameter version: of the code that made the state. Answers come from that version or a later one.
     private func visit(
-        _ state: E, _ revision: UInt64, by version: UInt32, of entity: [UInt8], _ history: inout EntityHistory
+        _ state: E, _ revision: UInt64, by version: UInt32, of entity: [UInt8], _ history: inout ObservedEntity
     ) throws(EntityFlaw) {
         let mayBeEarlier = isEarlier(version)
         // By query. Finds replicas with different states, whatever code they run.
@@ -123,46 +122,53 @@ struct HistoryCheck<E: Entity>: Sendable {
             let seen = history.seen[position]
             guard case .replied(_, let json) = seen.outcome else { continue }
             if seen.isCommand {
-                let ruling = try messages.rule(seen.message, on: state, in: context, coding)
-                guard ruling.events.isEmpty else {
+                let decision = try coding.decide(encoded: seen.message, on: state, in: context)
+                guard decision.events.isEmpty else {
                     history.findings.append(
-                        "\(seen.words) was answered \(text(json)) at revision \(revision), and is lost")
+                        "\(seen.summary) was answered \(text(json)) at revision \(revision), and is lost")
                     continue
                 }
-                if !mayBeEarlier, ruling.isRefusal || ruling.answer != json {
+                if !mayBeEarlier, decision.isRefusal || decision.answer != json {
                     history.findings.append(
-                        "\(seen.words) was answered \(text(json)) at revision \(revision); it decides \(ruling)")
+                        "\(seen.summary) was answered \(text(json)) at revision \(revision); it decides \(decision)")
                 }
             } else {
-                let answer = try messages.answer(seen.message, by: state, coding)
+                let answer = try coding.answer(encoded: seen.message, by: state)
                 guard answer != json else { continue }
                 if !mayBeEarlier {
                     history.findings.append(
-                        "\(seen.words) was answered \(text(json)) at revision \(revision); it is \(text(answer))")
+                        "\(seen.summary) was answered \(text(json)) at revision \(revision); it is \(text(answer))")
                 } else if let other = earlierAnswers.updateValue(json, forKey: seen.message), other != json {
                     history.findings.append(
-                        "\(seen.words) was answered \(text(json)) and \(text(other)) at revision \(revision), and \(text(answer)) is today's"
+                        "\(seen.summary) was answered \(text(json)) and \(text(other)) at revision \(revision), and \(text(answer)) is today's"
                     )
                 }
             }
         }
-        for position in history.openRefusals(at: revision) {
+        try explainRefusals(on: state, in: context, mayBeEarlier: mayBeEarlier, &history)
+    }
+
+    /// Finds the refusals without a record that this state explains.
+    private func explainRefusals(on state: E, in context: Context, mayBeEarlier: Bool, _ history: inout ObservedEntity)
+        throws(EntityFlaw)
+    {
+        for position in history.openRefusals(at: context.revision) {
             let seen = history.seen[position]
             guard case .refused(let json) = seen.outcome else { continue }
             guard !mayBeEarlier else {
                 history.explain(position)
                 continue
             }
-            let ruling = try messages.rule(seen.message, on: state, in: context, coding)
-            if ruling.isRefusal, ruling.answer == json {
+            let decision = try coding.decide(encoded: seen.message, on: state, in: context)
+            if decision.isRefusal, decision.answer == json {
                 history.explain(position)
                 continue
             }
             // The time of a refusal without a record is unknown. If the refusal depends on it, it cannot be repeated.
             var later = context
             later.now = Self.farFuture
-            let other = try messages.rule(seen.message, on: state, in: later, coding)
-            if other.isRefusal != ruling.isRefusal || other.answer != ruling.answer { history.explain(position) }
+            let other = try coding.decide(encoded: seen.message, on: state, in: later)
+            if other.isRefusal != decision.isRefusal || other.answer != decision.answer { history.explain(position) }
         }
     }
 }
@@ -193,7 +199,7 @@ private struct MessageNumber: Hashable {
     }
 }
 
-extension Ruling {
+extension EncodedDecision {
     /// A record's content. Without events, its reply says whether it is a refusal.
     init(_ record: EntryRecord) throws(EntityFlaw) {
         events = try JSONList.elements(record.events)
@@ -206,8 +212,42 @@ extension Ruling {
 
 extension Observation {
     /// The request, for messages.
-    var words: String {
+    var summary: String {
         let name = message.name.isEmpty ? "the state" : message.name
         return message.payload.isEmpty ? name : "\(name) \(text(message.payload))"
+    }
+}
+
+/// Splits the JSON of records without changing any bytes.
+enum JSONList {
+    /// The elements of a JSON array.
+    static func elements(_ array: [UInt8]) throws(EntityFlaw) -> [[UInt8]] {
+        do throws(JSONError) { return try JSON.decode([JSONText].self, from: array).map(\.bytes) } catch {
+            throw EntityFlaw(.coding, "\(text(array)) is no JSON array: \(error)")
+        }
+    }
+
+    /// The answer of a record without events: `{"reply":…}` or `{"message":"…","refusal":…}`.
+    static func unwrapped(_ reply: [UInt8]) throws(EntityFlaw) -> (answer: [UInt8], isRefusal: Bool) {
+        do throws(JSONError) {
+            let wrapped = try JSON.decode(Wrapped.self, from: reply)
+            return (wrapped.answer.bytes, wrapped.isRefusal)
+        } catch {
+            throw EntityFlaw(.coding, "\(text(reply)) is no recorded answer: \(error)")
+        }
+    }
+
+    /// Both values may be `null`, so only the key counts.
+    private struct Wrapped: Decodable {
+        var answer: JSONText
+        var isRefusal: Bool
+
+        private enum CodingKeys: CodingKey { case reply, refusal }
+
+        init(from decoder: any Decoder) throws {
+            let members = try decoder.container(keyedBy: CodingKeys.self)
+            isRefusal = members.contains(.refusal)
+            answer = try members.decode(JSONText.self, forKey: isRefusal ? .refusal : .reply)
+        }
     }
 }

@@ -1,4 +1,5 @@
 public import HoldfastEntities
+internal import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastSimulator
 
@@ -47,9 +48,7 @@ public struct Workload<E: Entity>: Sendable {
         self.query = query
         self.invariant = invariant
     }
-}
 
-extension Workload {
     /// An encoded command.
     func drawCommand(_ random: inout RandomGenerator) -> EncodedMessage {
         let command = command(&random)
@@ -66,5 +65,87 @@ extension Workload {
         }
     }
 
-    var check: HistoryCheck<E> { HistoryCheck(invariant: invariant) }
+}
+
+/// A test load for entities of several kinds, with an invariant over all of them.
+///
+/// ```swift
+/// let bank = MixedWorkload(accounts, orders) { history in
+///     let accounts = try history.states(of: BankAccount.self).values
+///     let paidIn = try history.events(of: BankAccount.self).reduce(0) { $0 + ($1.event.isDeposit && !$1.isOwn ? $1.event.cents : 0) }
+///     return accounts.reduce(0) { $0 + $1.balance } == paidIn ? [] : ["money was lost or made"]
+/// }
+/// try await bank.crashTest(program: builtProgram("bank"), for: .seconds(10))
+/// ```
+///
+/// Each kind's ``Workload`` is checked like a single one. The common invariant is checked at the end, once every
+/// message has been delivered, every timer of less than a minute has fired, and every effect has been performed.
+public struct MixedWorkload: Sendable {
+    let loads: [KindLoad]
+    let problems: @Sendable (CommittedHistory) throws -> [String]
+
+    /// - Parameters:
+    ///   - workloads: one for each kind; callers choose among them at random.
+    ///   - problems: returns what is wrong with what was committed; empty if nothing is. If it throws, that is a
+    ///     problem, too.
+    public init<each E: Entity>(
+        _ workloads: repeat Workload<each E>,
+        problems: @escaping @Sendable (_ history: CommittedHistory) throws -> [String] = { _ in [] }
+    ) {
+        var loads: [KindLoad] = []
+        repeat loads.append(KindLoad(each workloads))
+        precondition(
+            !loads.isEmpty && Set(loads.map(\.kind)).count == loads.count,
+            "a mixed workload has one workload for each of its kinds")
+        self.loads = loads
+        self.problems = problems
+    }
+}
+
+/// Everything that a run committed, from the journals: for invariants over several kinds.
+public struct CommittedHistory: Sendable {
+    /// By kind; the records of each shard in the order of its log.
+    let records: [String: [EntryRecord]]
+
+    /// The events of a kind: in order for each entity, but not between entities.
+    /// - Throws: for an event that cannot be read.
+    public func events<E: Entity>(of kind: E.Type) throws -> [CommittedEvent<E>] {
+        let coder = JSONCoder<E.Event>()
+        var events: [CommittedEvent<E>] = []
+        for record in records[E.kind] ?? [] {
+            for (offset, stored) in try JSONList.elements(record.events).enumerated() {
+                for event in try E.read(stored, of: record.version, by: coder) {
+                    events.append(
+                        CommittedEvent(
+                            id: text(record.entity), revision: record.firstRevision + UInt64(offset), event: event,
+                            recordedAt: Moment(record.recordedAt),
+                            isOwn: record.isOfShard))
+                }
+            }
+        }
+        return events
+    }
+
+    /// The final states of a kind's entities, by id; without entities that have no events.
+    /// - Throws: for an event that cannot be read.
+    public func states<E: Entity>(of kind: E.Type) throws -> [String: E] {
+        var states: [String: E] = [:]
+        for event in try events(of: kind) { states[event.id, default: E()].apply(event.event) }
+        return states
+    }
+}
+
+/// An event of a ``CommittedHistory``.
+public struct CommittedEvent<E: Entity>: Sendable {
+    /// The entity's id.
+    public var id: String
+    /// The entity's revision after the event.
+    public var revision: UInt64
+    /// What happened.
+    public var event: E.Event
+    /// The shard's time.
+    public var recordedAt: Moment
+    /// Whether no caller sent the command: it was another entity's message, a timer, or the answer to a message or
+    /// effect.
+    public var isOwn: Bool
 }

@@ -4,6 +4,8 @@ internal import HoldfastPrimitives
 
 /// Encodes and decodes an entity as the journal and the wire do, and reports every failure as a flaw of the entity.
 struct EntityCoding<E: Entity>: Sendable {
+    private let commands = E.commands.listed
+    private let queries = E.queries.listed
     private let states = JSONCoder<E>()
     private let events = JSONCoder<E.Event>()
 
@@ -39,18 +41,48 @@ struct EntityCoding<E: Entity>: Sendable {
     }
 
     /// An entity's decision about a command, encoded as in production.
-    func rule<C: Command<E>>(_ command: C, on state: E, in context: Context) throws(EntityFlaw) -> Ruling {
+    func decide<C: Command<E>>(_ command: C, on state: E, in context: Context) throws(EntityFlaw) -> EncodedDecision {
         let decision: Decision<E.Event, C.Reply>
         do throws(C.Refusal) { decision = try command.decide(state, in: context) } catch {
-            return Ruling(events: [], answer: try write(error, JSONCoder(), "the refusal"), isRefusal: true)
+            return EncodedDecision(events: [], answer: try write(error, JSONCoder(), "the refusal"), isRefusal: true)
         }
         var stored: [[UInt8]] = []
         for event in decision.events { stored.append(try write(event, events, "an event")) }
-        return Ruling(events: stored, answer: try write(decision.reply, JSONCoder(), "the reply"), isRefusal: false)
+        return EncodedDecision(
+            events: stored, answer: try write(decision.reply, JSONCoder(), "the reply"), isRefusal: false)
     }
 
     func answer<Q: Query<E>>(_ query: Q, by state: E) throws(EntityFlaw) -> [UInt8] {
         try write(query.answer(state), JSONCoder(), "the answer")
+    }
+
+    /// Decodes a command by its stable name.
+    func command(_ name: String, _ payload: [UInt8]) throws(EntityFlaw) -> any Command<E> {
+        guard let listed = commands.first(where: { $0.name == name }) else {
+            throw EntityFlaw(.listed, "\(E.kind) has no command “\(name)”")
+        }
+        func decode<C: Command<E>>(_: C.Type) throws(EntityFlaw) -> any Command<E> {
+            try read(payload, JSONCoder<C>(), name)
+        }
+        return try decode(listed.type)
+    }
+
+    func decide(encoded message: EncodedMessage, on state: E, in context: Context) throws(EntityFlaw) -> EncodedDecision
+    {
+        let command = try command(message.name, message.payload)
+        return try decide(command, on: state, in: context)
+    }
+
+    /// A message without a name asks for the whole state.
+    func answer(encoded message: EncodedMessage, by state: E) throws(EntityFlaw) -> [UInt8] {
+        guard !message.name.isEmpty else { return try encode(state) }
+        guard let listed = queries.first(where: { $0.name == message.name }) else {
+            throw EntityFlaw(.listed, "\(E.kind) has no query “\(message.name)”")
+        }
+        func ask<Q: Query<E>>(_: Q.Type) throws(EntityFlaw) -> [UInt8] {
+            try answer(try read(message.payload, JSONCoder<Q>(), message.name), by: state)
+        }
+        return try ask(listed.type)
     }
 
     /// The state after stored events of a code version.
@@ -119,7 +151,7 @@ struct EntityCoding<E: Entity>: Sendable {
 }
 
 /// An entity's decision about a command, as JSON.
-struct Ruling: Hashable, Sendable, CustomStringConvertible {
+struct EncodedDecision: Hashable, Sendable, CustomStringConvertible {
     var events: [[UInt8]]
     /// The reply or the refusal.
     var answer: [UInt8]

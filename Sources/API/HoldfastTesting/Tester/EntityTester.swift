@@ -14,6 +14,17 @@ internal import HoldfastJSON
 /// decoding, if a second decision or answer differs, also on the decoded state, if the entity is changed, or if the
 /// events do not lead to equal states. A `Set` or `Dictionary` in the state or an event is tried with several orders of
 /// its elements, as the order differs between nodes.
+///
+/// Messages, timers and effects of decisions, which tests answer or fire by hand.
+///
+/// ```swift
+/// let (alice, bob) = (EntityTester<BankAccount>(), EntityTester<BankAccount>())
+/// try alice.send(BankAccount.Deposit(cents: 500))
+/// try alice.send(BankAccount.Transfer(to: "bob", cents: 20))
+/// let message = alice.messages[0]
+/// try alice.answer(message, isTaken: try bob.receive(message))
+/// #expect(alice.state.inFlight == 0 && bob.state.balance == 20)
+/// ```
 public final class EntityTester<E: Entity> {
     /// The entity's current state.
     public private(set) var state = E()
@@ -24,13 +35,13 @@ public final class EntityTester<E: Entity> {
     /// The context of decisions, with the entity's id and the time. Set `now` to advance the time.
     public var context = Context(id: "tester")
     /// Unanswered commands to other entities, oldest first; see ``answer(_:isTaken:after:)``.
-    public internal(set) var messages: [SentMessage] = []
+    public private(set) var messages: [SentMessage] = []
     /// Effects to be performed, oldest first; see ``conclude(_:isDone:after:)``.
-    public internal(set) var effects: [RequestedEffect] = []
-    var armed: [String: ArmedTimer] = [:]
+    public private(set) var effects: [RequestedEffect] = []
+    private var armed: [String: ArmedTimer] = [:]
     /// How many messages, timers and effects there have been.
-    var asked = 0
-    let coding = EntityCoding<E>()
+    private var asked = 0
+    private let coding = EntityCoding<E>()
 
     /// An entity without events.
     public init() {}
@@ -101,18 +112,18 @@ public final class EntityTester<E: Entity> {
         let arrived = try coding.transported(command)
         context.revision = revision
         let context = context
-        let ruling = try steady("deciding \(command)") { (state: E) throws(EntityFlaw) in
-            try coding.rule(arrived, on: state, in: context)
+        let decided = try checkDeterministic("deciding \(command)") { (state: E) throws(EntityFlaw) in
+            try coding.decide(arrived, on: state, in: context)
         }
-        let direct = try coding.rule(command, on: state, in: context)
-        guard direct == ruling else {
-            throw EntityFlaw(.coding, "\(command) gives \(direct), and as it comes back from its JSON \(ruling)")
+        let direct = try coding.decide(command, on: state, in: context)
+        guard direct == decided else {
+            throw EntityFlaw(.coding, "\(command) gives \(direct), and as it comes back from its JSON \(decided)")
         }
         let decision = try arrived.decide(state, in: context)
         if let problem = decision.problem {
-            throw EntityFlaw(.coding, "\(command) has something follow that cannot be: \(problem.message)")
+            throw EntityFlaw(.coding, "\(command) asks for an invalid message, timer or effect: \(problem.message)")
         }
-        try take(ruling.events)
+        try take(decided.events)
         keep(decision.actions)
         return decision.reply
     }
@@ -121,7 +132,7 @@ public final class EntityTester<E: Entity> {
     /// - Throws: ``EntityFlaw``
     public func ask<Q: Query<E>>(_ query: Q) throws -> Q.Reply {
         let arrived = try coding.transported(query)
-        let answer = try steady("answering \(query)") { (state: E) throws(EntityFlaw) in
+        let answer = try checkDeterministic("answering \(query)") { (state: E) throws(EntityFlaw) in
             try coding.answer(arrived, by: state)
         }
         return try coding.read(answer, JSONCoder<Q.Reply>(), "the answer")
@@ -129,7 +140,8 @@ public final class EntityTester<E: Entity> {
 
     /// Runs `body` three times, twice on the state and once on its decoded checkpoint, and returns the result if it is
     /// always the same.
-    private func steady<Result: Hashable>(_ what: String, _ body: (E) throws(EntityFlaw) -> Result) throws(EntityFlaw)
+    private func checkDeterministic<Result: Hashable>(_ what: String, _ body: (E) throws(EntityFlaw) -> Result)
+        throws(EntityFlaw)
         -> Result
     {
         let before = try coding.encode(state)
@@ -187,5 +199,154 @@ public final class EntityTester<E: Entity> {
         newestEvents = events
         self.events += events
         state = next
+    }
+
+    // MARK: Messages, timers and effects
+
+    /// When each of the entity's timers is due, by name.
+    public var timers: [String: Moment] { armed.mapValues(\.due) }
+
+    /// Advances the time until a timer is due, and fires it.
+    /// - Returns: false if the entity refused the timer's command.
+    /// - Throws: ``NothingPending`` if it has no timer of that name; ``EntityFlaw``.
+    @discardableResult
+    public func fire(_ name: String) throws -> Bool {
+        guard let timer = armed[name] else {
+            throw NothingPending(description: "there is no timer “\(name)”; there are \(armed.keys.sorted())")
+        }
+        context.now = max(context.now, timer.due)
+        // The command may set a new timer of that name.
+        armed[name] = nil
+        if timer.order.schedule != nil { keep([.timer(timer.order)]) }
+        if let every = timer.order.every {
+            armed[name] = ArmedTimer(order: timer.order, due: context.now + .milliseconds(every))
+        }
+        return try decide(timer.order.command, timer.order.payload.bytes, from: nil)
+    }
+
+    /// Lets the entity decide a message that another one sent. As in a cluster, the decision's `context.caller` is the
+    /// sender's kind and a slash.
+    /// - Returns: false if the entity refused it. Pass the result to the sender's ``answer(_:isTaken:after:)``.
+    /// - Throws: ``NothingPending`` for a message to another kind; ``EntityFlaw``.
+    @discardableResult
+    public func receive(_ message: SentMessage) throws -> Bool {
+        guard message.kind == E.kind else {
+            throw NothingPending(
+                description: "the message is for \(message.kind)/\(message.id), and this is a \(E.kind)")
+        }
+        return try decide(message.command, Array(message.payload.utf8), from: message.senderKind)
+    }
+
+    /// Gives the sender the answer to a message, and lets it decide the follow-up.
+    /// - Parameter delay: how long the answer takes; the time advances by it.
+    /// - Throws: ``NothingPending`` for a message that was answered already; ``EntityFlaw``; ``RefusedFollowUp``.
+    public func answer(_ message: SentMessage, isTaken: Bool, after delay: Duration = .milliseconds(1)) throws {
+        guard let index = messages.firstIndex(of: message) else {
+            throw NothingPending(description: "the message \(message.command) to \(message.id) is not on its way")
+        }
+        messages.remove(at: index)
+        try follow(isTaken ? message.replied : message.refused, after: delay)
+    }
+
+    /// Reports that a handler has performed an effect or given up, and lets the entity decide the follow-up.
+    /// - Parameter delay: how long the effect takes; the time advances by it.
+    /// - Throws: ``NothingPending`` for an effect that is over already; ``EntityFlaw``; ``RefusedFollowUp``.
+    public func conclude(_ effect: RequestedEffect, isDone: Bool, after delay: Duration = .milliseconds(1)) throws {
+        guard let index = effects.firstIndex(of: effect) else {
+            throw NothingPending(description: "the effect \(effect.name) is not to be done")
+        }
+        effects.remove(at: index)
+        try follow(isDone ? effect.done : effect.failed, after: delay)
+    }
+
+    private func follow(_ followUp: FollowUp?, after delay: Duration) throws {
+        context.now = context.now + delay
+        guard let followUp, try !decide(followUp.command, followUp.payload.bytes, from: nil) else { return }
+        throw RefusedFollowUp(command: followUp.command)
+    }
+
+    /// - Parameter kind: of the entity that sent the command; nil for this entity's own, which has no caller.
+    private func decide(_ name: String, _ payload: [UInt8], from kind: String?) throws -> Bool {
+        let command = try coding.command(name, payload)
+        let before = (context.caller, context.isOwn)
+        (context.caller, context.isOwn) = (kind.map { $0 + "/" }, kind == nil)
+        defer { (context.caller, context.isOwn) = before }
+        return try accepts(command)
+    }
+
+    private func accepts<C: Command<E>>(_ command: C) throws -> Bool {
+        do { _ = try send(command) } catch is C.Refusal { return false }
+        return true
+    }
+
+    /// Stores a decision's messages, timers and effects.
+    private func keep(_ actions: [Action]) {
+        for action in actions {
+            asked += 1
+            switch action {
+            case .tell(let message): messages.append(SentMessage(message, from: E.kind, number: asked))
+            case .perform(let order): effects.append(RequestedEffect(order, number: asked))
+            case .timer(let order):
+                // Schedules that are never due have been refused before.
+                let scheduled = try? order.schedule?.next(after: context.now)
+                // As in a cluster, a timer that is set again with the same schedule keeps its time.
+                let kept = armed[order.name].flatMap {
+                    order.schedule != nil && $0.order.schedule == order.schedule ? $0.due : nil
+                }
+                armed[order.name] = ArmedTimer(
+                    order: order, due: kept ?? scheduled ?? context.now + .milliseconds(order.after))
+            case .cancel(let name): armed[name] = nil
+            // Only shards create the other actions.
+            case .done, .park, .retry, .drop, .lineage, .erase, .quarantine, .release: break
+            }
+        }
+    }
+}
+
+private struct ArmedTimer: Sendable {
+    var order: TimerOrder
+    var due: Moment
+}
+
+/// The `Set`s and `Dictionary`s within a value. Their order differs between nodes and processes, so stored data must
+/// not depend on it.
+private struct UnorderedParts {
+    /// Each as `“tags”, a Set`.
+    private(set) var found: [String] = []
+    private var visited = 0
+
+    /// Limits on the values to look at; more elements of an array reveal nothing new.
+    private static let (visitedMax, childrenMax, depthMax) = (500, 16, 12)
+
+    init(in values: [Any]) {
+        for value in values { look(at: value, named: "", depth: 0) }
+    }
+
+    /// A hint for a flaw's message; empty if there are none.
+    var hint: String {
+        guard !found.isEmpty else { return "" }
+        return
+            ". The order of \(found.joined(separator: " and ")) differs from node to node: sort what is taken from it, or keep an array"
+    }
+
+    private mutating func look(at value: Any, named name: String, depth: Int) {
+        guard visited < Self.visitedMax, depth < Self.depthMax else { return }
+        visited += 1
+        let mirror = Mirror(reflecting: value)
+        let kind: String? =
+            switch mirror.displayStyle {
+            case .set: "a Set"
+            case .dictionary: "a Dictionary"
+            default: nil
+            }
+        if let kind {
+            let description = name.isEmpty ? kind : "“\(name)”, \(kind),"
+            if !found.contains(description) { found.append(description) }
+        }
+        for child in mirror.children.prefix(Self.childrenMax) {
+            // Tuples and elements have numeric labels or none.
+            let label = child.label.flatMap { $0.first?.isLetter ?? false ? $0 : nil }
+            look(at: child.value, named: label ?? name, depth: depth + 1)
+        }
     }
 }

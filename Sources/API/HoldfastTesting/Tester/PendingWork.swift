@@ -11,11 +11,13 @@ public struct SentMessage: Hashable, Sendable {
     public var command: String
     /// The command as JSON: `{"cents":5}`.
     public var payload: String
+    let senderKind: String
     let number: Int
     let replied: FollowUp?
     let refused: FollowUp?
 
-    init(_ message: EntityMessage, number: Int) {
+    init(_ message: EntityMessage, from senderKind: String, number: Int) {
+        self.senderKind = senderKind
         (kind, id, command, payload) = (message.kind, message.id, message.command, text(message.payload.bytes))
         (replied, refused) = (message.replied, message.refused)
         self.number = number
@@ -43,4 +45,15 @@ public struct RequestedEffect: Hashable, Sendable {
 public struct NothingPending: Error, Hashable, Sendable, CustomStringConvertible {
     /// What was expected, and what there is.
     public var description: String
+}
+
+/// An entity refused the follow-up that it had asked for itself. In a cluster this waits for an operator: see
+/// `outbox list --parked`.
+public struct RefusedFollowUp: Error, Hashable, Sendable, CustomStringConvertible {
+    /// The command's stable name.
+    public var command: String
+    /// The refusal as text.
+    public var description: String {
+        "the entity refused \(command), which it had asked for: in a cluster this would wait for a person"
+    }
 }

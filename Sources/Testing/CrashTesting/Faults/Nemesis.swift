@@ -1,97 +1,100 @@
 import Foundation
 import HoldfastDirectory
 import HoldfastEngine
-package import HoldfastNode
+internal import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProcesses
 
 /// Applies the plan's faults until the time is over, and leaves all nodes running.
-package struct Nemesis: Sendable {
-    let settings: CrashTestSettings
-    let fleet: Fleet
+final class Nemesis {
+    let test: CrashTest
     /// Knows the shards' owners.
     let cluster: Cluster
-    let clock: RunClock
-    let progress: @Sendable (String) -> Void
+    /// The fault that is under way.
+    var record = FaultRecord(fault: .kill, victims: [], at: 0)
+    var report: CrashTestReport
 
-    package struct Outcome: Sendable {
-        package var records: [FaultRecord] = []
-        /// Violations, such as a node that does not end on SIGTERM.
-        package var findings: [String] = []
-        /// Faults that were not possible, with the reason, each once.
-        package var notes: [String] = []
-        var flips = FlipCounts()
-        /// How often a node ended itself at each named point.
-        var pointsReached: [String: Int] = [:]
+    var settings: CrashTestSettings { test.settings }
+    var fleet: Fleet { test.fleet }
 
-        package init() {}
-
-        mutating func note(_ text: String) { if !notes.contains(text) { notes.append(text) } }
-    }
-
-    package init(
-        settings: CrashTestSettings, fleet: Fleet, cluster: Cluster, clock: RunClock,
-        progress: @escaping @Sendable (String) -> Void
-    ) {
-        self.settings = settings
-        self.fleet = fleet
+    init(_ test: CrashTest, cluster: Cluster) {
+        self.test = test
         self.cluster = cluster
-        self.clock = clock
-        self.progress = progress
+        report = CrashTestReport(seed: test.settings.seed, nodes: test.settings.nodes)
     }
 
-    /// - Throws: if a node does not return, or ended on its own.
-    package func run(until end: Int64) async throws -> Outcome {
+    /// Returns a report of the faults. Ends early if a node does not return, or ended on its own.
+    func run() async -> CrashTestReport {
+        let begin = test.now
+        report.notes = [Fault.full, .netns].filter(settings.faults.contains).compactMap(skipNote)
+        do { try await followPlan(from: begin) } catch { test.fail("\(error)") }
+        report.seconds = Double(test.now - begin) / 1e9
+        for record in report.records { report.faults[record.fault.rawValue, default: 0] += 1 }
+        report.killedAgain = report.records.count(where: \.wasKilledAgain)
+        report.startMilliseconds = Spread(nanoseconds: report.records.flatMap { $0.startTimes.map(\.nanoseconds) })
+        return report
+    }
+
+    /// Why a fault is not possible on this machine; nil if it is.
+    private func skipNote(_ fault: Fault) -> String? {
+        switch fault {
+        case .full where fleet.disks.isEmpty: "full: skipped, as this user cannot mount a file system here"
+        case .netns where fleet.network == nil:
+            "netns: skipped, as this user cannot make network namespaces here, or `ip` is not installed"
+        default: nil
+        }
+    }
+
+    private func followPlan(from begin: Int64) async throws {
         var plan = NemesisPlan(settings)
         var generator = RandomGenerator(seed: ~settings.seed)
-        var outcome = Outcome()
-        let begin = clock.now
         var isFinalized = settings.earlierProgram == nil
         while true {
             var step = plan.next()
             try await Task.sleep(for: .milliseconds(step.calm))
             try await fleet.checkAlive()
-            if !isFinalized, clock.now - begin > (end - begin) / 3 * 2 {
+            if !isFinalized, test.now - begin > settings.duration.nanoseconds / 3 * 2 {
                 try await finishUpgrade()
                 isFinalized = true
             }
-            guard clock.now < end else { return outcome }
+            guard test.now - begin < settings.duration.nanoseconds else { return }
+            guard skipNote(step.fault) == nil, step.fault != .upgrade || !isFinalized else { continue }
             let owners = await owners()
             if step.strikesOwner { aim(&step, owners) }
             for victim in step.victims { await fleet.useSeeds(Bool.random(using: &generator), for: victim) }
-            var record = FaultRecord(fault: step.fault, victims: step.victims, at: 0)
+            record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
             for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
-            switch step.fault {
-            case .kill, .killall: try await kill(step, &record)
-            case .pause: try await pause(step, &record)
-            case .terminate: try await terminate(step, &record, &outcome.findings)
-            case .point: try await killAtPoint(step, &record, &outcome)
-            case .cut: try await cut(step, &record)
-            case .netns:
-                guard fleet.network != nil else { continue }
-                try await losePackets(step, &record)
-            case .delay: try await delay(step, &record)
-            case .full:
-                guard !fleet.disks.isEmpty else { continue }
-                try await fill(step, &record, &outcome)
-            case .flip: try await flip(step, &record, &outcome)
-            case .old: try await putBackOldCopy(step, &record, &outcome)
-            case .twice: try await startTwice(step, &record, &outcome)
-            case .reader, .locker: try await visit(step, &record)
-            case .clock: try await stepClocks(step, &record)
-            case .gone: try await takeAway(step, &record, &outcome)
-            case .trap, .loop: try await runBrokenCode(step, &record, &outcome)
-            case .upgrade:
-                guard !isFinalized else { continue }
-                try await changePrograms(step, &record)
-            }
-            outcome.records.append(record)
-            progress(describe(record))
+            try await cause(step)
+            record.restartedAt = min(record.restartedAt, test.now)
+            report.records.append(record)
+            test.progress(describe(record))
         }
     }
 
-    private func kill(_ step: NemesisPlan.Step, _ record: inout FaultRecord) async throws {
-        record.at = clock.now
+    private func cause(_ step: PlannedFault) async throws {
+        switch step.fault {
+        case .kill, .killall: try await kill(step)
+        case .pause: try await pause(step)
+        case .terminate: try await terminate(step)
+        case .point: try await killAtPoint(step)
+        case .cut: try await cut(step)
+        case .netns: try await losePackets(step)
+        case .delay: try await delay(step)
+        case .full: try await fill(step)
+        case .flip: try await flip(step)
+        case .old: try await putBackOldCopy(step)
+        case .twice: try await startTwice(step)
+        case .reader, .locker: try await holdTransaction(step)
+        case .clock: try await stepClocks(step)
+        case .gone: try await takeAway(step)
+        case .trap, .loop: try await runBrokenCode(step)
+        case .upgrade: try await changePrograms(step)
+        }
+    }
+
+    // MARK: Processes and clocks
+
+    private func kill(_ step: PlannedFault) async throws {
         if step.fault == .killall {
             try await fleet.killAll()
         } else {
@@ -104,47 +107,47 @@ package struct Nemesis: Sendable {
             try await fleet.kill(step.victims[0])
             record.wasKilledAgain = true
         }
-        try await restart(step.victims, &record)
+        try await restart(step.victims)
     }
 
-    private func pause(_ step: NemesisPlan.Step, _ record: inout FaultRecord) async throws {
-        record.at = clock.now
+    private func pause(_ step: PlannedFault) async throws {
         for victim in step.victims { await fleet.pause(victim) }
         try await Task.sleep(for: .milliseconds(step.down))
         for victim in step.victims { await fleet.resume(victim) }
-        record.restartedAt = clock.now
-        record.readyAt = record.restartedAt
     }
 
-    private func terminate(
-        _ step: NemesisPlan.Step, _ record: inout FaultRecord, _ findings: inout [String]
-    ) async throws {
-        record.at = clock.now
+    private func terminate(_ step: PlannedFault) async throws {
         for victim in step.victims {
             let (exit, time) = try await fleet.terminate(victim)
             if exit != .code(0) {
                 let end = exit.map { "ended with \($0)" } ?? "did not end"
-                findings.append("node\(victim + 1) \(end) \(time) after SIGTERM; it must exit 0 within 5 s")
+                test.fail("node\(victim + 1) \(end) \(time) after SIGTERM; it must exit 0 within 5 s")
             }
         }
         try await Task.sleep(for: .milliseconds(step.down))
-        try await restart(step.victims, &record)
+        try await restart(step.victims)
+    }
+
+    /// Moves the victims' wall clocks, each by its own step. They continue from there; no later fault corrects them.
+    private func stepClocks(_ step: PlannedFault) async throws {
+        var generator = RandomGenerator(seed: step.choices)
+        for victim in step.victims { try fleet.clocks[victim].set(SteppedClock.draw(&generator)) }
+        try await Task.sleep(for: .milliseconds(step.down))
     }
 
     /// Starts all victims at once and waits until they serve.
-    func restart(_ victims: [Int], _ record: inout FaultRecord) async throws {
-        record.restartedAt = clock.now
+    func restart(_ victims: [Int]) async throws {
+        record.restartedAt = test.now
         record.startTimes = try await withThrowingTaskGroup(of: Duration.self) { group in
-            for victim in victims { group.addTask { try await fleet.startUntilReady(victim) } }
+            for victim in victims { group.addTask { [fleet] in try await fleet.startUntilReady(victim) } }
             var times: [Duration] = []
             for try await time in group { times.append(time) }
             return times
         }
-        record.readyAt = clock.now
     }
 
     /// The owner of each shard's group, as a position in the fleet; empty if the cluster does not answer.
-    func owners() async -> [(group: UInt32, owner: Int)] {
+    private func owners() async -> [(group: UInt32, owner: Int)] {
         guard let map = try? await cluster.clusterMap(timeout: .seconds(1)) else { return [] }
         return map.owners.enumerated().compactMap { offset, owner in
             guard let address = map.members.first(where: { $0.id.rawValue == owner })?.address.description,
@@ -155,7 +158,7 @@ package struct Nemesis: Sendable {
     }
 
     /// Replaces the first victim by the node that owns most shards.
-    private func aim(_ step: inout NemesisPlan.Step, _ owners: [(group: UInt32, owner: Int)]) {
+    private func aim(_ step: inout PlannedFault, _ owners: [(group: UInt32, owner: Int)]) {
         let counts = (0..<fleet.count).map { node in owners.count { $0.owner == node } }
         guard let most = counts.max(), most > 0, let target = counts.firstIndex(of: most) else { return }
         if let place = step.victims.firstIndex(of: target) {
@@ -170,5 +173,69 @@ package struct Nemesis: Sendable {
         let again = record.wasKilledAgain ? ", one of them killed again while it started" : ""
         let start = record.startTimes.max().map { ", ready after \($0.nanoseconds / 1_000_000) ms" } ?? ""
         return "\(record.at / 1_000_000) ms: \(record.fault.rawValue) \(names)\(again)\(start)"
+    }
+
+    // MARK: The network
+
+    /// Cuts the victims off: completely, in one direction, or from some of the others; with or without clients.
+    private func cut(_ step: PlannedFault) async throws {
+        guard let relay = fleet.relay else { return }
+        let flows = cutFlows(step)
+        relay.change { $0.cut = flows }
+        try await Task.sleep(for: .milliseconds(step.down))
+        relay.heal()
+    }
+
+    /// Makes the same cuts without a relay. Some complete ones disconnect the node's virtual cable.
+    private func losePackets(_ step: PlannedFault) async throws {
+        guard let network = fleet.network else { return }
+        if step.choices % 4 == 0 {
+            for victim in step.victims { try await network.plug(victim, isIn: false) }
+            try await Task.sleep(for: .milliseconds(step.down))
+            for victim in step.victims { try await network.plug(victim, isIn: true) }
+        } else {
+            let flows = cutFlows(step)
+            try await network.lose(flows)
+            try await Task.sleep(for: .milliseconds(step.down))
+            try await network.restore(flows)
+        }
+    }
+
+    private func cutFlows(_ step: PlannedFault) -> Set<Relay.Flow> {
+        var generator = RandomGenerator(seed: step.choices)
+        let others = (0..<settings.nodes).filter { !step.victims.contains($0) }
+        let part = Array(others.shuffled(using: &generator).prefix(max(1, others.count / 2)))
+        let isPartial = Int.random(in: 0..<3, using: &generator) == 0
+        let direction = Int.random(in: 0..<3, using: &generator)
+        let withClients = Bool.random(using: &generator)
+        var flows: Set<Relay.Flow> = []
+        for victim in step.victims {
+            for other in isPartial ? part : others {
+                if direction != 1 { flows.insert(Relay.Flow(from: victim, to: other)) }
+                if direction != 2 { flows.insert(Relay.Flow(from: other, to: victim)) }
+            }
+            if withClients, !isPartial {
+                flows.insert(Relay.Flow(from: nil, to: victim))
+                flows.insert(Relay.Flow(from: victim, to: nil))
+            }
+        }
+        return flows
+    }
+
+    /// Delays each piece of data by a random time, and breaks the victim's connections within a frame.
+    private func delay(_ step: PlannedFault) async throws {
+        guard let relay = fleet.relay else { return }
+        var generator = RandomGenerator(seed: step.choices)
+        let longest = Int64.random(in: 2...150, using: &generator)
+        relay.change { $0.delay = 0...longest }
+        try await Task.sleep(for: .milliseconds(step.down / 2))
+        relay.change { rules in
+            for other in 0..<settings.nodes {
+                rules.breaking.insert(Relay.Flow(from: step.victims[0], to: other))
+                rules.breaking.insert(Relay.Flow(from: other, to: step.victims[0]))
+            }
+        }
+        try await Task.sleep(for: .milliseconds(step.down / 2))
+        relay.heal()
     }
 }

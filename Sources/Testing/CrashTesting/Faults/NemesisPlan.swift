@@ -1,36 +1,89 @@
 import HoldfastPrimitives
 
+/// A fault of the crash test.
+package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
+    /// `kill -9` of up to a minority of the nodes, and a restart.
+    case kill
+    /// `kill -9` of all nodes at once, and a restart of all.
+    case killall
+    /// SIGSTOP of up to a minority for a while, shorter or longer than the election time-out.
+    case pause
+    /// SIGTERM to one node: it must transfer its shards and exit 0 within 5 seconds; then a restart.
+    case terminate
+    /// A restart of one node that ends itself at a named point of its journal's work (`KillPoint`).
+    case point
+    /// Up to a minority is cut off: completely, in one direction, or from some of the others.
+    case cut
+    /// Like `cut`, with each node in a network namespace of its own: packets are lost, and sockets see no error.
+    case netns
+    /// Delays between nodes, and some connections break within a frame.
+    case delay
+    /// The disk of one node, or of all, is filled to the last byte, and freed again.
+    case full
+    /// A bit is flipped in the file or the WAL of a node that was killed.
+    case flip
+    /// An old copy of a node's folder is put back in its place.
+    case old
+    /// A second process is started on a node's folder.
+    case twice
+    /// Another program holds a read transaction on a node's file.
+    case reader
+    /// Another program holds the write lock of a node's file.
+    case locker
+    /// A node's wall clock jumps by minutes, days or decades, or to the end of its range, forward or back, and
+    /// continues from there.
+    case clock
+    /// The folder of a running node, or a file in it, is moved, deleted or truncated: the node must stop with 74.
+    case gone
+    /// An entity's code traps in a command or a query: at most one process may end, and the others must refuse it.
+    case trap
+    /// The same with code that never returns.
+    case loop
+    /// Nodes are stopped and started again with the other of two programs: an earlier one and this one.
+    case upgrade
+
+    /// Whether the nodes reach each other through a relay for it.
+    package var needsRelay: Bool { self == .cut || self == .delay }
+
+    /// Whether the nodes run the kind with broken code.
+    package var needsBrokenKind: Bool { self == .trap || self == .loop }
+}
+
+/// One step of a `NemesisPlan`.
+struct PlannedFault: Hashable, Sendable {
+    /// Milliseconds of undisturbed load before the fault.
+    var calm: Int64
+    var fault: Fault
+    /// Positions of the affected nodes, in the order of the faults.
+    var victims: [Int]
+    /// Whether the node that owns most shards replaces the first victim, as it has most to transfer.
+    var strikesOwner: Bool
+    /// Milliseconds until the victims are restarted or resumed.
+    var down: Int64
+    /// Random bits for further choices: the type of cut, the flipped bit.
+    var choices: UInt64
+    /// Milliseconds after which the restarted first victim is killed again.
+    var killAgainAfter: Int64?
+}
+
 /// The faults of a run in order, drawn from a seed.
 ///
 /// The same seed gives the same faults after the same pauses to the same nodes, or to the node that owns most shards.
 /// The timing of the nodes differs.
 struct NemesisPlan {
-    struct Step: Hashable, Sendable {
-        /// Milliseconds of undisturbed load before the fault.
-        var calm: Int64
-        var fault: Fault
-        /// Positions of the affected nodes, in the order of the faults.
-        var victims: [Int]
-        /// Whether the node that owns most shards replaces the first victim, as it has most to transfer.
-        var strikesOwner: Bool
-        /// Milliseconds until the victims are restarted or resumed.
-        var down: Int64
-        /// Random bits for further choices: the type of cut, the flipped bit.
-        var manner: UInt64
-        /// Milliseconds after which the restarted first victim is killed again.
-        var killAgainAfter: Int64?
-    }
 
     private let settings: CrashTestSettings
     private var generator: RandomGenerator
     private var drawn = 0
+    /// The faults that have not occurred in this round.
+    private var remaining: [Fault] = []
 
     init(_ settings: CrashTestSettings) {
         self.settings = settings
         generator = RandomGenerator(seed: settings.seed)
     }
 
-    mutating func next() -> Step {
+    mutating func next() -> PlannedFault {
         let fault = drawFault()
         drawn += 1
         let count =
@@ -43,10 +96,10 @@ struct NemesisPlan {
             }
         let victims = Array(Array(0..<settings.nodes).shuffled(using: &generator).prefix(count))
         let isKill = fault == .kill || fault == .killall
-        return Step(
+        return PlannedFault(
             calm: Int64.random(in: 200...1_500, using: &generator) / settings.pace, fault: fault, victims: victims,
             strikesOwner: count < settings.nodes && Int.random(in: 0..<100, using: &generator) < 60,
-            down: Int64.random(in: Self.down(fault), using: &generator), manner: generator.next(),
+            down: Int64.random(in: Self.down(fault), using: &generator), choices: generator.next(),
             killAgainAfter: isKill && Int.random(in: 0..<100, using: &generator) < 20
                 ? Int64.random(in: 0...400, using: &generator) : nil)
     }
@@ -69,9 +122,15 @@ struct NemesisPlan {
         if settings.earlierProgram != nil, drawn % 2 == 1 { return .upgrade }
         let single = settings.faults.filter { $0 != .killall }
         guard settings.faults.contains(.killall), !single.isEmpty else {
-            return settings.faults.randomElement(using: &generator)!
+            return draw(from: settings.faults)
         }
         let strikesAll = drawn == 2 || Int.random(in: 0..<6, using: &generator) == 0
-        return strikesAll ? .killall : single.randomElement(using: &generator)!
+        return strikesAll ? .killall : draw(from: single)
+    }
+
+    /// Each fault occurs once before any occurs again, so that a short run has as many of them as possible.
+    private mutating func draw(from faults: [Fault]) -> Fault {
+        if remaining.isEmpty { remaining = faults }
+        return remaining.remove(at: Int.random(in: remaining.indices, using: &generator))
     }
 }

@@ -3,15 +3,15 @@ import HoldfastNode
 import HoldfastProcesses
 
 /// The nodes of a run: real processes with their own folders and ports.
-package actor Fleet {
+actor Fleet {
     private var launches: [ChildNode.Launch]
     private var nodes: [ChildNode?]
-    let patience: Duration
+    private let timeout: Duration
     private let programs: (earlier: String?, current: String)
     /// The nodes' addresses for others.
-    package nonisolated let addresses: [String]
+    nonisolated let addresses: [String]
     /// The nodes' HTTP ports on 127.0.0.1; empty without HTTP callers.
-    package nonisolated let httpPorts: [Int]
+    nonisolated let httpPorts: [Int]
     /// Connects the nodes, if the run has network faults.
     nonisolated let relay: Relay?
     /// The nodes' network namespaces, if the run loses packets and this user can create them.
@@ -23,7 +23,7 @@ package actor Fleet {
     /// How often each node's folder was replaced by an empty one.
     private var replacements: [Int]
 
-    package static func make(_ settings: CrashTestSettings) async throws -> Fleet {
+    static func make(_ settings: CrashTestSettings) async throws -> Fleet {
         var disks: [SmallDisk] = []
         if settings.faults.contains(.full) {
             for position in 0..<settings.nodes {
@@ -79,12 +79,11 @@ package actor Fleet {
         programs = (settings.earlierProgram, settings.executable)
         nodes = Array(repeating: nil, count: settings.nodes)
         replacements = Array(repeating: 0, count: settings.nodes)
-        patience = settings.patience
+        timeout = settings.timeout
     }
 
-    package nonisolated var count: Int { addresses.count }
-    package var folders: [String] { launches.map(\.data) }
-    var isUp: [Bool] { nodes.map { $0 != nil } }
+    nonisolated var count: Int { addresses.count }
+    var folders: [String] { launches.map(\.data) }
 
     func start(_ position: Int, environment: [String: String] = [:]) throws -> ChildNode {
         var launch = launches[position]
@@ -97,9 +96,9 @@ package actor Fleet {
 
     /// Starts a stopped node and waits until it serves. Returns how long that took.
     @discardableResult
-    package func startUntilReady(_ position: Int) async throws -> Duration {
+    func startUntilReady(_ position: Int) async throws -> Duration {
         let node = try start(position)
-        try await node.waitUntilReady(timeout: patience)
+        try await node.waitUntilReady(timeout: timeout)
         return node.timeToReady ?? .zero
     }
 
@@ -155,15 +154,13 @@ package actor Fleet {
                 + node.endOfLog())
     }
 
-    /// Ends all processes, and removes file systems and namespaces.
-    package func endAll() async {
+    /// Ends all processes, and removes relay and namespaces.
+    func endAll() async {
         for case let node? in nodes { node.kill() }
         for case let node? in nodes { _ = await node.waitForExit() }
         relay?.end()
+        await network?.remove()
     }
-
-    package func unmountAll() async { for disk in disks { await disk.unmount() } }
-    package func removeNetwork() async { await network?.remove() }
 
     /// Sets whether a node starts with seeds, which it does not need once it has data.
     func useSeeds(_ isWanted: Bool, for position: Int) {
@@ -184,7 +181,7 @@ package actor Fleet {
 
     /// Starts a process that must not come to serve, on a node's folder or with the node's address, and returns how it
     /// ended; nil if it has not.
-    func startInVain(_ position: Int, port: Int? = nil, within limit: Duration = .seconds(20)) async throws -> (
+    func startExpectingExit(_ position: Int, port: Int? = nil, within limit: Duration = .seconds(20)) async throws -> (
         exit: ExitStatus?, log: String
     ) {
         var launch = launches[position]

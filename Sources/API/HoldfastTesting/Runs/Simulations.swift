@@ -1,3 +1,4 @@
+internal import Foundation
 internal import HoldfastEntities
 internal import HoldfastShards
 internal import HoldfastSimulator
@@ -28,11 +29,10 @@ extension Workload {
     }
 
     private func report(_ seed: UInt64, trace: ((String) -> Void)?) throws -> RunReport {
-        let workload = self
-        let check = check
+        let kind = KindLoad(self)
         let load = AuthorLoad(
-            runtime: KindRuntime(E.self), command: { workload.drawCommand(&$0) }, query: { workload.drawQuery(&$0) },
-            judge: { records, seen in check.findings(records, seen).first })
+            runtime: KindRuntime(E.self), command: kind.command, query: kind.query,
+            judge: { records, seen in kind.findings(records, seen, false).first })
         let report = SeedNotice.during(BrokenRule.replay(seed)) {
             Simulation(seed: seed, load: load, trace: trace).run()
         }
@@ -75,5 +75,57 @@ public struct BrokenRule: Error, Hashable, Sendable, CustomStringConvertible {
     /// How to replay a run.
     static func replay(_ seed: UInt64) -> String {
         "The run, step by step: try workload.simulate(seed: \(seed)) { print($0) }"
+    }
+}
+
+/// Reports the seed if a trap in an entity's code, or an assertion of the core, ends the process during a run.
+///
+/// A trap cannot be caught. So the message is prepared before the run. The signal's handler writes it, restores the
+/// previous handler and returns. Then the instruction traps again, and the previous handler makes its backtrace.
+private enum SeedNotice {
+    private static let signals = [SIGILL, SIGTRAP]
+    private static let capacity = 512
+    /// Written before each run, read by the handler of a trap in that run.
+    nonisolated(unsafe) private static let message = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
+    nonisolated(unsafe) private static var length = 0
+    nonisolated(unsafe) private static var earlier = Array(repeating: sigaction(), count: signals.count)
+    /// Concurrent tests share the handler, and the first one's seed is reported.
+    private static let lock = NSLock()
+
+    static func during<Result>(_ text: String, _ body: () -> Result) -> Result {
+        guard lock.try() else { return body() }
+        defer { lock.unlock() }
+        length = 0
+        for byte in "\n\(text)\n".utf8.prefix(capacity) {
+            message[length] = byte
+            length += 1
+        }
+        for (position, number) in signals.enumerated() {
+            sigaction(number, nil, &earlier[position])
+            signal(number) { SeedNotice.report($0) }
+        }
+        defer { restoreHandlers() }
+        return body()
+    }
+
+    private static func report(_ number: Int32) {
+        _ = write(STDERR_FILENO, message, length)
+        restoreHandlers()
+    }
+
+    private static func restoreHandlers() {
+        for (position, number) in signals.enumerated() { sigaction(number, &earlier[position], nil) }
+    }
+}
+
+/// Runs long work on a thread of its own, as it would delay other tests on the threads that tasks share.
+private enum OwnThread {
+    static func run<Result: Sendable>(_ body: @escaping @Sendable () throws -> Result) async throws -> Result {
+        try await withCheckedThrowingContinuation { continuation in
+            let thread = Thread { continuation.resume(with: Swift.Result { try body() }) }
+            thread.name = "holdfast-simulation"
+            thread.stackSize = 8 << 20
+            thread.start()
+        }
     }
 }

@@ -2,26 +2,26 @@ internal import HoldfastPrimitives
 internal import HoldfastSimulator
 
 /// Matches an entity's committed records with what callers saw, and checks their order.
-struct EntityHistory {
+struct ObservedEntity {
     var records: [EntryRecord] = []
     var seen: [Observation] = []
     var findings: [String] = []
     /// The observation that belongs to each record.
     private var owners: [Int?] = []
     /// The revisions before and after each observation; nil if it has no record.
-    private var places: [Place?] = []
+    private var ranges: [Revisions?] = []
     /// Answers without a record, by the revision that they name.
     private var answers: [UInt64: [Int]] = [:]
     /// Refusals without a record, with the revisions at which they may have been decided.
     private var refusals: [(position: Int, revisions: ClosedRange<UInt64>)] = []
 
-    private struct Place {
+    private struct Revisions {
         var before: UInt64
         var after: UInt64
     }
 
     /// A request id, without what it acknowledges.
-    private enum Name: Hashable {
+    private enum RequestName: Hashable {
         case session(client: UInt64, opened: Int64, number: UInt64)
         case key([UInt8])
 
@@ -37,25 +37,25 @@ struct EntityHistory {
     func owner(of record: Int) -> Int? { owners[record] }
 
     /// Finds each record's request, and each answer's revision.
-    mutating func place() {
-        var names: [Name: Int] = [:]
-        for (position, one) in seen.enumerated() { if let name = Name(one.request) { names[name] = position } }
-        places = Array(repeating: nil, count: seen.count)
+    mutating func match() {
+        var names: [RequestName: Int] = [:]
+        for (position, one) in seen.enumerated() { if let name = RequestName(one.request) { names[name] = position } }
+        ranges = Array(repeating: nil, count: seen.count)
         var taken: Set<Int> = []
         for record in records {
-            let owner = Name(record.request).flatMap { names[$0] }
+            let owner = RequestName(record.request).flatMap { names[$0] }
             owners.append(owner)
             guard let owner else { continue }
             if !taken.insert(owner).inserted {
                 findings.append(
-                    "\(seen[owner].words) took effect twice, the second time at revision \(record.firstRevision)")
+                    "\(seen[owner].summary) took effect twice, the second time at revision \(record.firstRevision)")
             }
             let count = (try? JSONList.elements(record.events).count) ?? 0
-            places[owner] = Place(before: record.firstRevision - 1, after: record.firstRevision - 1 + UInt64(count))
+            ranges[owner] = Revisions(before: record.firstRevision - 1, after: record.firstRevision - 1 + UInt64(count))
         }
-        for (position, one) in seen.enumerated() where places[position] == nil {
+        for (position, one) in seen.enumerated() where ranges[position] == nil {
             guard case .replied(let revision, _) = one.outcome else { continue }
-            places[position] = Place(before: revision, after: revision)
+            ranges[position] = Revisions(before: revision, after: revision)
             answers[revision, default: []].append(position)
         }
     }
@@ -70,23 +70,23 @@ struct EntityHistory {
         var (next, floor, highest) = (0, UInt64(0), 0)
         for position in asked {
             while next < answered.count, seen[answered[next]].responded < seen[position].invoked {
-                if let place = places[answered[next]], place.after > floor {
-                    (floor, highest) = (place.after, answered[next])
+                if let range = ranges[answered[next]], range.after > floor {
+                    (floor, highest) = (range.after, answered[next])
                 }
                 next += 1
             }
             floors[position] = floor
-            guard let place = places[position], place.before < floor else { continue }
+            guard let range = ranges[position], range.before < floor else { continue }
             findings.append(
-                "\(seen[position].words) was asked after \(seen[highest].words) had been answered at revision \(floor), "
-                    + "and saw revision \(place.before)")
+                "\(seen[position].summary) was asked after \(seen[highest].summary) had been answered at revision \(floor), "
+                    + "and saw revision \(range.before)")
         }
-        for position in seen.indices where places[position] == nil {
+        for position in seen.indices where ranges[position] == nil {
             guard case .refused = seen[position].outcome else { continue }
             var ceiling = UInt64.max
             for later in asked.reversed() {
                 guard seen[later].invoked > seen[position].responded else { break }
-                if let place = places[later] { ceiling = min(ceiling, place.before) }
+                if let range = ranges[later] { ceiling = min(ceiling, range.before) }
             }
             refusals.append((position, floors[position]...max(floors[position], ceiling)))
         }
@@ -107,14 +107,14 @@ struct EntityHistory {
         for (revision, positions) in answers.sorted(by: { $0.key < $1.key }) {
             for position in positions {
                 findings.append(
-                    "\(seen[position].words) was answered at revision \(revision), which the entity never had between two commands"
+                    "\(seen[position].summary) was answered at revision \(revision), which the entity never had between two commands"
                 )
             }
         }
         for (position, revisions) in refusals {
             guard case .refused(let json) = seen[position].outcome else { continue }
             findings.append(
-                "\(seen[position].words) was refused \(text(json)), which the entity does not say from revision \(revisions.lowerBound) on"
+                "\(seen[position].summary) was refused \(text(json)), which the entity does not say from revision \(revisions.lowerBound) on"
             )
         }
     }

@@ -1,3 +1,4 @@
+import CHoldfastSQLite
 import Foundation
 import HoldfastDirectory
 import HoldfastEngine
@@ -15,8 +16,8 @@ extension Nemesis {
     private static let points = KillPoint.allCases.filter { $0 != .migration && $0 != .birth && $0 != .install }
 
     /// Restarts a node that ends itself at a point of its journal's work. Kills it if it does not reach the point.
-    func killAtPoint(_ step: NemesisPlan.Step, _ record: inout FaultRecord, _ outcome: inout Outcome) async throws {
-        var generator = RandomGenerator(seed: step.manner)
+    func killAtPoint(_ step: PlannedFault) async throws {
+        var generator = RandomGenerator(seed: step.choices)
         let point = Self.points.randomElement(using: &generator)!
         let countMax =
             switch point {
@@ -26,65 +27,63 @@ extension Nemesis {
             }
         let count = Int.random(in: 1...countMax, using: &generator)
         let victim = step.victims[0]
-        record.at = clock.now
         try await fleet.kill(victim)
         _ = try await fleet.start(victim, environment: ["HOLDFAST_KILL_POINT": "\(point.rawValue):\(count)"])
         let exit = await fleet.waitForExit(victim, within: .seconds(2))
         if exit == .signal(9) {
-            outcome.pointsReached[point.rawValue, default: 0] += 1
+            report.pointsReached[point.rawValue, default: 0] += 1
         } else if let exit {
-            outcome.findings.append(
+            test.fail(
                 "node\(victim + 1) ended with \(exit) on its way to \(point.rawValue): \(await fleet.endOfLog(victim))")
         } else {
             try await fleet.kill(victim)
         }
         try await Task.sleep(for: .milliseconds(step.down))
-        try await restart(step.victims, &record)
+        try await restart(step.victims)
     }
 
     // MARK: Flipped bits
 
     /// Flips a bit in the file or the WAL of a killed node. Either the node refuses its file, or a verification finds
     /// the damage and the node is replaced, or the bit has no effect.
-    func flip(_ step: NemesisPlan.Step, _ record: inout FaultRecord, _ outcome: inout Outcome) async throws {
-        var generator = RandomGenerator(seed: step.manner)
+    func flip(_ step: PlannedFault) async throws {
+        var generator = RandomGenerator(seed: step.choices)
         let victim = step.victims[0]
         // Losing a second copy before the first is replaced would be a real loss of data.
-        try await cluster.waitUntilSettled(timeout: settings.patience)
+        try await cluster.waitUntilSettled(timeout: settings.timeout)
         let member = await member(at: victim)
-        record.at = clock.now
+        record.at = test.now
         try await fleet.kill(victim)
         let folder = await fleet.folders[victim]
         let names = ["journal.db", "journal.db-wal"].filter { (Self.size(folder + "/" + $0) ?? 0) > 0 }
         guard let name = names.randomElement(using: &generator),
             let place = Self.flipBit(folder + "/" + name, &generator)
         else {
-            return try await restart([victim], &record)
+            return try await restart([victim])
         }
-        outcome.flips.made += 1
+        report.flips.made += 1
         let problem = Self.verify(folder)
         let node = try await fleet.start(victim)
-        _ = await waitUntil(within: settings.patience) { node.isReady || node.process.exit != nil }
+        _ = await waitUntil(within: settings.timeout) { node.isReady || node.process.exit != nil }
         // Damage that it finds while it serves must end it, too.
         try await Task.sleep(for: .milliseconds(step.down))
         if let exit = await fleet.takeExit(victim) {
-            outcome.flips.refused += 1
+            report.flips.refused += 1
             if exit != .code(74) {
-                outcome.findings.append(
+                test.fail(
                     "node\(victim + 1) ended with \(exit) after \(name), \(place): \(await fleet.endOfLog(victim))")
             }
         } else if problem != nil {
-            outcome.flips.verified += 1
+            report.flips.verified += 1
             if name.hasSuffix("-wal") {
-                outcome.findings.append("node\(victim + 1) served with \(name) damaged at \(place): \(problem!)")
+                test.fail("node\(victim + 1) served with \(name) damaged at \(place): \(problem!)")
             }
             try await fleet.kill(victim)
         } else {
-            outcome.flips.harmless += 1
-            record.restartedAt = clock.now
+            report.flips.harmless += 1
             return
         }
-        try await replace(victim, member, &record)
+        try await replace(victim, member)
     }
 
     private static func size(_ path: String) -> Int? {
@@ -122,22 +121,22 @@ extension Nemesis {
     // MARK: Folders
 
     /// Lets a damaged node return as a new one, and removes the old one.
-    func replace(_ victim: Int, _ member: NodeID?, _ record: inout FaultRecord) async throws {
+    private func replace(_ victim: Int, _ member: NodeID?) async throws {
         try await fleet.setAside(victim)
-        try await restart([victim], &record)
+        try await restart([victim])
         if let member {
             // The directory may have no leader for a moment. Repeating the request does no harm.
-            let isRemoved = await waitUntil(within: settings.patience, every: .milliseconds(100)) {
+            let isRemoved = await waitUntil(within: settings.timeout, every: .milliseconds(100)) {
                 let map = try? await cluster.change(.remove(node: member), timeout: .seconds(5))
                 return map?.members.first { $0.id == member }?.status == .removed
             }
-            guard isRemoved else { throw ChildError("node \(member) is not removed within \(settings.patience)") }
+            guard isRemoved else { throw ChildError("node \(member) is not removed within \(settings.timeout)") }
         }
-        try await cluster.waitUntilSettled(timeout: settings.patience)
+        try await cluster.waitUntilSettled(timeout: settings.timeout)
     }
 
     /// The number of the node at a position.
-    func member(at position: Int) async -> NodeID? {
+    private func member(at position: Int) async -> NodeID? {
         guard let map = try? await cluster.clusterMap(timeout: .seconds(5)) else { return nil }
         return map.members.filter { $0.address.description == fleet.addresses[position] && $0.status != .removed }.map(
             \.id
@@ -145,42 +144,39 @@ extension Nemesis {
     }
 
     /// Copies a folder, lets the node continue, and then puts the copy in its place. The cluster must refuse it.
-    func putBackOldCopy(_ step: NemesisPlan.Step, _ record: inout FaultRecord, _ outcome: inout Outcome) async throws {
+    func putBackOldCopy(_ step: PlannedFault) async throws {
         let victim = step.victims[0]
-        try await cluster.waitUntilSettled(timeout: settings.patience)
+        try await cluster.waitUntilSettled(timeout: settings.timeout)
         let member = await member(at: victim)
-        record.at = clock.now
+        record.at = test.now
         try await fleet.kill(victim)
         try await fleet.copyFolder(victim)
         try await fleet.startUntilReady(victim)
         try await Task.sleep(for: .milliseconds(step.down))
         try await fleet.kill(victim)
         try await fleet.putBackCopy(victim)
-        let (exit, log) = try await fleet.startInVain(victim)
+        let (exit, log) = try await fleet.startExpectingExit(victim)
         if exit != .code(74) {
             let end = exit.map { "ended with \($0)" } ?? "went on"
-            outcome.findings.append("node\(victim + 1), started on an old copy of its folder, \(end): \(log)")
+            test.fail("node\(victim + 1), started on an old copy of its folder, \(end): \(log)")
         }
-        try await replace(victim, member, &record)
+        try await replace(victim, member)
     }
 
     /// Starts a second process on a folder in use. It must end with 69, without an effect on the first one.
-    func startTwice(_ step: NemesisPlan.Step, _ record: inout FaultRecord, _ outcome: inout Outcome) async throws {
+    func startTwice(_ step: PlannedFault) async throws {
         let victim = step.victims[0]
-        record.at = clock.now
-        let (exit, log) = try await fleet.startInVain(victim, port: try FreePorts.pick(1)[0])
+        let (exit, log) = try await fleet.startExpectingExit(victim, port: try FreePorts.pick(1)[0])
         if exit != .code(69) {
             let end = exit.map { "ended with \($0)" } ?? "went on"
-            outcome.findings.append("a second process on the folder of node\(victim + 1) \(end): \(log)")
+            test.fail("a second process on the folder of node\(victim + 1) \(end): \(log)")
         }
-        record.restartedAt = clock.now
     }
 
-    // MARK: Disks and visitors
+    // MARK: Disks and other programs
 
     /// Fills disks and frees them again. A node may wait, or end with 69 if a write failed.
-    func fill(_ step: NemesisPlan.Step, _ record: inout FaultRecord, _ outcome: inout Outcome) async throws {
-        record.at = clock.now
+    func fill(_ step: PlannedFault) async throws {
         for victim in step.victims { fleet.disks[victim].fill() }
         try await Task.sleep(for: .milliseconds(step.down))
         for victim in step.victims { fleet.disks[victim].free() }
@@ -189,23 +185,107 @@ extension Nemesis {
             guard let exit = await fleet.takeExit(victim) else { continue }
             ended.append(victim)
             if exit != .code(69) {
-                outcome.findings.append(
+                test.fail(
                     "node\(victim + 1) ended with \(exit) on a full disk: \(await fleet.endOfLog(victim))")
             }
         }
-        try await restart(ended, &record)
+        try await restart(ended)
     }
 
     /// Lets another program hold a transaction on the victim's file.
-    func visit(_ step: NemesisPlan.Step, _ record: inout FaultRecord) async throws {
+    func holdTransaction(_ step: PlannedFault) async throws {
         let folder = await fleet.folders[step.victims[0]]
-        record.at = clock.now
-        let guest = try step.fault == .reader ? Guest.reading(folder) : Guest.locking(folder)
-        do { try await Task.sleep(for: .milliseconds(step.down)) } catch {
-            guest.leave()
-            throw error
-        }
-        guest.leave()
-        record.restartedAt = clock.now
+        let transaction =
+            try step.fault == .reader ? OutsideTransaction.reading(folder) : OutsideTransaction.locking(folder)
+        defer { transaction.end() }
+        try await Task.sleep(for: .milliseconds(step.down))
     }
+
+    // MARK: Files that vanish
+
+    /// What happens to the files of a running node.
+    private enum Loss: CaseIterable {
+        case folderMoved, folderDeleted, fileDeleted, walDeleted, fileCut
+    }
+
+    /// How long the node may take to notice. Under load it must stop before it acknowledges anything, and when idle
+    /// within a second.
+    private static let noticedWithin = Duration.seconds(3)
+
+    /// Moves, deletes or truncates a running node's files. The node must stop with 74. If its folder was moved, it
+    /// returns with it; otherwise it is replaced.
+    func takeAway(_ step: PlannedFault) async throws {
+        var generator = RandomGenerator(seed: step.choices)
+        let victim = step.victims[0]
+        // Losing a second copy before the first is replaced would be a real loss of data.
+        try await cluster.waitUntilSettled(timeout: settings.timeout)
+        let member = await member(at: victim)
+        let folder = await fleet.folders[victim]
+        let loss = Loss.allCases.randomElement(using: &generator)!
+        let files = FileManager.default
+        record.at = test.now
+        switch loss {
+        case .folderMoved: try await fleet.moveFolder(victim)
+        case .folderDeleted: try files.removeItem(atPath: folder)
+        case .fileDeleted: try files.removeItem(atPath: folder + "/journal.db")
+        case .walDeleted: try files.removeItem(atPath: folder + "/journal.db-wal")
+        case .fileCut: truncate(folder + "/journal.db", 0)
+        }
+        let exit = await fleet.waitForExit(victim, within: Self.noticedWithin)
+        if exit != .code(74) {
+            let end = exit.map { "ended with \($0)" } ?? "went on for \(Self.noticedWithin)"
+            test.fail("node\(victim + 1) \(end) after \(loss): \(await fleet.endOfLog(victim))")
+            if exit == nil { try await fleet.kill(victim) }
+        }
+        try await Task.sleep(for: .milliseconds(step.down))
+        if loss == .folderMoved {
+            try await fleet.moveFolder(victim, back: true)
+            try await restart([victim])
+        } else {
+            try await replace(victim, member)
+        }
+    }
+}
+
+/// Another program that opens a running node's file, as `sqlite3` would. It is this program itself.
+private final class OutsideTransaction {
+    private var connection: OpaquePointer?
+
+    /// Begins a transaction that reads, and holds it.
+    static func reading(_ folder: String) throws(ChildError) -> OutsideTransaction {
+        let transaction = try OutsideTransaction(folder, SQLITE_OPEN_READONLY)
+        try transaction.run("BEGIN")
+        try transaction.run("SELECT count(*) FROM journal")
+        return transaction
+    }
+
+    /// Takes the write lock, and holds it.
+    static func locking(_ folder: String) throws(ChildError) -> OutsideTransaction {
+        let transaction = try OutsideTransaction(folder, SQLITE_OPEN_READWRITE)
+        try transaction.run("BEGIN IMMEDIATE")
+        return transaction
+    }
+
+    private init(_ folder: String, _ flags: Int32) throws(ChildError) {
+        guard sqlite3_open_v2(folder + "/journal.db", &connection, flags, nil) == SQLITE_OK else {
+            throw ChildError("\(folder): \(String(cString: sqlite3_errmsg(connection)))")
+        }
+        sqlite3_busy_timeout(connection, 5_000)
+        // It must not create files if the node has ended before it closes.
+        _ = holdfast_sqlite3_db_config_flag(connection, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+    }
+
+    private func run(_ sql: String) throws(ChildError) {
+        guard sqlite3_exec(connection, sql, nil, nil, nil) == SQLITE_OK else {
+            throw ChildError("\(sql): \(String(cString: sqlite3_errmsg(connection)))")
+        }
+    }
+
+    func end() {
+        sqlite3_exec(connection, "ROLLBACK", nil, nil, nil)
+        sqlite3_close_v2(connection)
+        connection = nil
+    }
+
+    deinit { if connection != nil { end() } }
 }

@@ -111,30 +111,32 @@ struct CrashTestCommand: AsyncParsableCommand {
             : nil
         defer { temporary?.keep() }
         // One of the two exists.
-        let place = folder ?? temporary!.path
-        var settings = CrashTestSettings(seed: seed ?? UInt64.random(in: 1..<1_000_000_000), folder: place)
+        let path = folder ?? temporary!.path
+        var settings = CrashTestSettings(seed: seed ?? UInt64.random(in: 1..<1_000_000_000), folder: path)
         settings.nodes = nodes
         settings.duration = seconds.duration
         settings.faults = faults
-        settings.earlierProgram = earlier
+        // `validate` found it in the working folder, while a name without a slash would be started from PATH.
+        settings.earlierProgram = earlier.map { $0.contains("/") ? $0 : "./" + $0 }
         if earlier != nil, !faults.contains(.upgrade) { settings.faults.append(.upgrade) }
         settings.pace = pace
         settings.callers = callers
         settings.entities = entities
         settings.httpCallers = min(settings.httpCallers, callers / 4)
-        settings.keepsHistory = folder != nil
-        try DurableFile.makeFolder(place, otherwise: "Name another one with --folder.")
+        try DurableFile.makeFolder(path, otherwise: "Name another one with --folder.")
+        var load = CounterLoad()
         var report: CrashTestReport
         do {
-            report = try await CrashTest(settings: settings) { StandardError.line($0) }.run()
+            report = try await CrashTest.run(&load, settings: settings) { StandardError.line($0) }
         } catch {
             throw CommandFailure(
-                .unavailable, "crash-test", "the crash test could not be set up: \(error)\nIts folder: \(place)")
+                .unavailable, "crash-test", "the crash test could not be set up: \(error)\nIts folder: \(path)")
         }
         if report.passed, folder == nil {
-            try? FileManager.default.removeItem(atPath: place)
+            try? FileManager.default.removeItem(atPath: path)
         } else {
-            report.folder = place
+            load.writeHistory(in: path)
+            report.folder = path
         }
         if output.json {
             StandardOutput.json(report)
@@ -143,7 +145,7 @@ struct CrashTestCommand: AsyncParsableCommand {
         }
         guard report.passed else {
             throw CommandFailure(
-                .journal, "crash-test-failed", "the proof failed; seed \(settings.seed), everything is in \(place)")
+                .journal, "crash-test-failed", "the proof failed; seed \(settings.seed), everything is in \(path)")
         }
     }
 }

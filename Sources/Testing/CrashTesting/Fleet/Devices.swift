@@ -1,6 +1,8 @@
 import Foundation
 import HoldfastProcesses
 
+// What a run gives its nodes in place of the machine's own network, disks and clocks.
+
 /// A network for a run: each node is in a network namespace, and all are on one bridge with this process. Cuts lose
 /// packets like real ones: sockets see no error.
 ///
@@ -93,6 +95,107 @@ struct Namespaces: Sendable {
     private func ip(_ arguments: [String]) async throws(ChildError) {
         guard try await Tool.run("ip", arguments) == .code(0) else {
             throw ChildError("`ip \(arguments.joined(separator: " "))` failed")
+        }
+    }
+}
+
+/// A folder on its own small file system, which can be filled completely.
+///
+/// Requires root on Linux. The file system is removed when this process ends in any way.
+struct SmallDisk: Sendable {
+    let folder: String
+    private var ballast: String { folder + "/ballast" }
+
+    /// The size of the file system. A node refuses commands with less than 64 MiB free.
+    static let bytes = 512 << 20
+
+    /// Mounts a file system in memory at `folder`. Nil if this user or machine cannot.
+    static func mount(at folder: String) async -> SmallDisk? {
+        #if os(Linux)
+            guard geteuid() == 0 else { return nil }
+            do {
+                try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+                Lifeline.shared.undoAtEnd("umount -l '\(folder)'")
+                guard
+                    try await Tool.run("mount", ["-t", "tmpfs", "-o", "size=\(bytes),mode=700", "tmpfs", folder])
+                        == .code(0)
+                else { return nil }
+                return SmallDisk(folder: folder)
+            } catch {
+                return nil
+            }
+        #else
+            return nil
+        #endif
+    }
+
+    func unmount() async { _ = try? await Tool.run("umount", ["-l", folder]) }
+
+    /// Writes until there is no room for another byte.
+    func fill() {
+        let file = open(ballast, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        guard file >= 0 else { return }
+        defer { close(file) }
+        let bytes = [UInt8](repeating: 1, count: 1 << 20)
+        var size = bytes.count
+        while size > 0 {
+            if write(file, bytes, size) <= 0 { size /= 2 }
+        }
+    }
+
+    func free() { unlink(ballast) }
+}
+
+/// Another program, run to its end.
+private enum Tool {
+    static func run(_ name: String, _ arguments: [String], timeout: Duration = .seconds(10)) async throws(ChildError)
+        -> ExitStatus?
+    {
+        let paths = ["/usr/sbin/", "/sbin/", "/usr/bin/", "/bin/"]
+        guard let folder = paths.first(where: { access($0 + name, X_OK) == 0 }) else {
+            throw ChildError("\(name) is not installed")
+        }
+        let process = try ChildProcess.start(
+            ChildProcess.Launch(executable: folder + name, arguments: arguments, errorFile: "/dev/null"))
+        return await process.waitForExit(timeout: timeout)
+    }
+}
+
+/// The offset of a node's wall clock in milliseconds, in a file of eight bytes that the node has mapped
+/// (`HOLDFAST_CLOCK_OFFSET_FILE`).
+///
+/// All eight bytes are written at once, so the node sees either the old offset or the new one.
+struct SteppedClock: Sendable {
+    let path: String
+
+    /// - Throws: the file cannot be written.
+    init(path: String) throws(ChildError) {
+        self.path = path
+        guard FileManager.default.createFile(atPath: path, contents: Data(count: 8)) else {
+            throw ChildError("\(path) cannot be written")
+        }
+    }
+
+    func set(_ milliseconds: Int64) throws(ChildError) {
+        let file = open(path, O_WRONLY | O_CLOEXEC)
+        defer { close(file) }
+        let isWritten = file >= 0 && withUnsafeBytes(of: milliseconds) { pwrite(file, $0.baseAddress, 8, 0) } == 8
+        guard isWritten else { throw ChildError("\(path) cannot be written") }
+    }
+
+    private static let minute: Int64 = 60_000
+    private static let day = 1_440 * minute
+
+    /// A step by minutes, days or decades, to an end of the range, or back to the correct time.
+    static func draw(_ generator: inout some RandomNumberGenerator) -> Int64 {
+        let sign: Int64 = Bool.random(using: &generator) ? 1 : -1
+        return switch Int.random(in: 0..<6, using: &generator) {
+        case 0: 0
+        case 1: sign * Int64.random(in: 1...minute, using: &generator)
+        case 2: sign * Int64.random(in: 10...60, using: &generator) * minute
+        case 3: sign * Int64.random(in: 1...400, using: &generator) * day
+        case 4: sign * Int64.random(in: 10...300, using: &generator) * 365 * day
+        default: sign > 0 ? .max : .min
         }
     }
 }

@@ -1,6 +1,7 @@
+import Foundation
 import HoldfastDirectory
 import HoldfastEngine
-import HoldfastEntities
+package import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProcesses
@@ -11,27 +12,27 @@ extension Nemesis {
 
     /// Makes an entity's code trap or loop, by a command or a query. At most one process may end, and the others must
     /// refuse the request.
-    func runBrokenCode(_ step: NemesisPlan.Step, _ record: inout FaultRecord, _ outcome: inout Outcome) async throws {
-        let entity = try await cluster.entities(Broken.self)["broken-\(step.manner % 8)"]
-        let execution = Execution(step)
-        record.at = clock.now
-        let isRefused = await waitUntil(within: settings.patience) { await execution.isFatal(on: entity) }
-        if !isRefused { outcome.findings.append("\(execution) was not refused as fatal within \(settings.patience)") }
+    func runBrokenCode(_ step: PlannedFault) async throws {
+        let entity = try await cluster.entities(Broken.self)["broken-\(step.choices % 8)"]
+        let execution = FatalRequest(step)
+        record.at = test.now
+        let isRefused = await waitUntil(within: settings.timeout) { await execution.isFatal(on: entity) }
+        if !isRefused { test.fail("\(execution) was not refused as fatal within \(settings.timeout)") }
         var ended = await takeEnded()
         try await Task.sleep(for: .milliseconds(step.down))
-        try await restart(ended, &record)
+        try await restart(ended)
         record.victims = ended
         // A process that knows of the crash must not crash as well. A missing answer or *not committed* does not show
         // that it knows.
-        let isKnown = await waitUntil(within: settings.patience) { await execution.isFatal(on: entity) }
+        let isKnown = await waitUntil(within: settings.timeout) { await execution.isFatal(on: entity) }
         if !isKnown {
-            outcome.findings.append("\(execution) was not refused as fatal again within \(settings.patience)")
+            test.fail("\(execution) was not refused as fatal again within \(settings.timeout)")
         }
         ended += await takeEnded()
         if ended.count > 1 {
-            outcome.findings.append(
+            test.fail(
                 "\(execution) ended \(ended.count) processes: \(ended.map { "node\($0 + 1)" }.joined(separator: ", "))")
-            try await restart(Array(ended.dropFirst(record.victims.count)), &record)
+            try await restart(Array(ended.dropFirst(record.victims.count)))
         }
     }
 
@@ -40,7 +41,7 @@ extension Nemesis {
         var ended: [Int] = []
         for position in 0..<fleet.count {
             var hasEnded = false
-            _ = await waitUntil(within: settings.patience, every: .milliseconds(100)) {
+            _ = await waitUntil(within: settings.timeout, every: .milliseconds(100)) {
                 hasEnded = await fleet.takeExit(position) != nil
                 return if hasEnded { true } else { await answers(position) }
             }
@@ -59,15 +60,15 @@ extension Nemesis {
     }
 
     /// A request that makes broken code trap or loop.
-    private struct Execution: CustomStringConvertible {
+    private struct FatalRequest: CustomStringConvertible {
         private let isLoop: Bool
         private let isQuery: Bool
         private let number: UInt32
 
-        init(_ step: NemesisPlan.Step) {
+        init(_ step: PlannedFault) {
             isLoop = step.fault == .loop
-            isQuery = step.manner >> 8 & 1 == 0
-            number = UInt32(truncatingIfNeeded: step.manner >> 32)
+            isQuery = step.choices >> 8 & 1 == 0
+            number = UInt32(truncatingIfNeeded: step.choices >> 32)
         }
 
         var description: String {
@@ -97,18 +98,17 @@ extension Nemesis {
     // MARK: Other versions
 
     /// Restarts some nodes with the other program, one after the other, after a clean shutdown or kill -9.
-    func changePrograms(_ step: NemesisPlan.Step, _ record: inout FaultRecord) async throws {
-        record.at = clock.now
+    func changePrograms(_ step: PlannedFault) async throws {
         var times: [Duration] = []
         for victim in step.victims {
-            if step.manner >> victim & 1 == 0 {
+            if step.choices >> victim & 1 == 0 {
                 try await fleet.kill(victim)
             } else {
                 _ = try await fleet.terminate(victim)
             }
             await fleet.changeProgram(victim)
             try await Task.sleep(for: .milliseconds(step.down))
-            try await restart([victim], &record)
+            try await restart([victim])
             times += record.startTimes
         }
         record.startTimes = times
@@ -124,7 +124,7 @@ extension Nemesis {
             try await fleet.startUntilReady(position)
         }
         var problem = "the directory does not answer"
-        let isFinal = await waitUntil(within: settings.patience, every: .milliseconds(100)) {
+        let isFinal = await waitUntil(within: settings.timeout, every: .milliseconds(100)) {
             do {
                 _ = try await cluster.change(.finalizeFormat(floor: FormatVersion.newest), timeout: .seconds(5))
                 return true
@@ -133,7 +133,52 @@ extension Nemesis {
                 return false
             }
         }
-        guard isFinal else { throw ChildError("the cluster is not finalized within \(settings.patience): \(problem)") }
-        progress("all nodes run the newer program; the cluster is finalized")
+        guard isFinal else { throw ChildError("the cluster is not finalized within \(settings.timeout): \(problem)") }
+        test.progress("all nodes run the newer program; the cluster is finalized")
+    }
+}
+
+/// A kind whose code traps or never returns. Only nodes of a crash test run it.
+package struct Broken: Entity {
+    package static let kind = "broken"
+    package static let commands: Commands<Self> = ["trap": Trap.self, "loop": Loop.self]
+    package static let queries: Queries<Self> = ["trapped": Trapped.self, "looped": Looped.self]
+
+    /// Set in the environment of nodes that run this kind.
+    static let variable = "HOLDFAST_BROKEN_KIND"
+    package static let isWanted = getenv(variable) != nil
+
+    package var count = 0
+
+    package enum Event: Codable, Sendable { case counted }
+
+    package init() {}
+
+    package mutating func apply(_ event: Event) { count += 1 }
+
+    /// `number` makes each execution different, as one that is known to crash is not executed again.
+    struct Trap: Command {
+        var number: UInt32
+        func decide(_ broken: Broken) -> Decision<Event, Int> { fatalError("command \(number) traps") }
+    }
+
+    struct Loop: Command {
+        var number: UInt32
+        func decide(_ broken: Broken) -> Decision<Event, Int> { Decision(.counted, reply: Broken.spin(number)) }
+    }
+
+    struct Trapped: Query {
+        var number: UInt32
+        func answer(_ broken: Broken) -> Int { fatalError("query \(number) traps") }
+    }
+
+    struct Looped: Query {
+        var number: UInt32
+        func answer(_ broken: Broken) -> Int { Broken.spin(number) }
+    }
+
+    private static func spin(_ start: UInt32) -> Int {
+        var value = Int(start)
+        while true { value = value &* 3 &+ 1 }
     }
 }

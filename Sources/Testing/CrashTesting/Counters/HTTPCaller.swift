@@ -9,34 +9,28 @@ import HoldfastShards
 /// A caller's HTTP connection to one node, or to the next node if that one does not answer.
 ///
 /// Used by one caller, which sends one request at a time. Each request blocks its own thread.
-final class HTTPDoor: Sendable {
-    private let ports: [Int]
-    private let names: RequestNames
+struct HTTPCaller: Sendable {
+    let ports: [Int]
+    let names: RequestNames
     /// The group of the counters' first shard, for receipts, which name shards.
-    private let firstGroup: UInt32
-
-    init(ports: [Int], names: RequestNames, firstGroup: UInt32) {
-        self.ports = ports
-        self.names = names
-        self.firstGroup = firstGroup
-    }
+    let firstGroup: UInt32
 
     /// Sends an increment or a read, and returns the same response as the native client.
     /// - Parameter attempt: decides which node gets the request.
-    func perform(_ act: Act, attempt: Int, timeout: Duration) async -> Response {
-        let entity = names.entity(Int(act.entity))
+    func perform(_ call: CounterCall, attempt: Int, timeout: Duration) async -> Response {
+        let entity = names.entity(Int(call.entity))
         let path = "/v1/entities/counter/\(entity)"
         let text: String
-        if act.isIncrement {
-            let body = "{\"by\":\(act.by)}"
+        if call.isIncrement {
+            let body = "{\"by\":\(call.by)}"
             text =
                 "POST \(path)/increment HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
-                + "Idempotency-Key: \(names.text(caller: Int(act.caller), number: act.number))\r\n"
+                + "Idempotency-Key: \(names.text(caller: Int(call.caller), number: call.number))\r\n"
                 + "Content-Length: \(body.utf8.count)\r\nConnection: close\r\n\r\n\(body)"
         } else {
             text = "GET \(path) HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
         }
-        let port = ports[(Int(act.caller) + attempt) % ports.count]
+        let port = ports[(Int(call.caller) + attempt) % ports.count]
         let milliseconds = Int32(clamping: timeout.nanoseconds / 1_000_000)
         let answer = await withCheckedContinuation { continuation in
             Thread.detachNewThread {
@@ -46,10 +40,11 @@ final class HTTPDoor: Sendable {
         guard let answer else {
             return .failed(
                 RequestFailure(
-                    act.isIncrement ? .unknown : .notCommitted, .unavailable, "the connection broke, or no answer came")
+                    call.isIncrement ? .unknown : .notCommitted, .unavailable, "the connection broke, or no answer came"
+                )
             )
         }
-        return response(answer, isIncrement: act.isIncrement)
+        return response(answer, isIncrement: call.isIncrement)
     }
 
     // MARK: Answers

@@ -1,0 +1,204 @@
+import ArgumentParser
+import Foundation
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastSimulator
+
+struct SimulateCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "simulate",
+        abstract: "Run whole clusters in one thread, with every fault there is, and check every rule after every step.",
+        discussion: """
+            Each seed is one run: a cluster of three to seven nodes on the production core, with simulated disks, network, clocks and \
+            callers. The same seed gives the same run, on every machine. Exit code 0 if every rule held; otherwise the seed is \
+            printed, with the command that runs it again.
+
+              holdfast simulate --seeds 2000        two thousand runs, and how often each hazard came about
+              holdfast simulate --seed 17 --verbose one run, step by step
+              holdfast simulate --exhaustive        every state of a small group
+            """)
+
+    @Option(help: ArgumentHelp("Run this one.", valueName: "n"), transform: WholeNumber.option)
+    var seed: UInt64?
+
+    @Option(
+        help: ArgumentHelp("Run so many, one after the other. Default: 100.", valueName: "n"),
+        transform: WholeNumber.option)
+    var seeds: Int?
+
+    @Option(help: ArgumentHelp("The first of them. Default: 1.", valueName: "n"), transform: WholeNumber.option)
+    var from: UInt64 = 1
+
+    @Flag(help: "Instead: visit every state of a small group of three nodes, breadth first.")
+    var exhaustive = false
+
+    @Option(
+        help: ArgumentHelp("With --exhaustive: steps from the first election. Default: 8.", valueName: "n"),
+        transform: WholeNumber.option)
+    var depth = 8
+
+    @Flag(help: "Print each step of the run.")
+    var verbose = false
+
+    @Option(
+        help: ArgumentHelp(
+            "For development: break a rule of the core and see that the checks notice. “all”: each, at the seed that is known to show it.",
+            valueName: "name", visibility: .hidden))
+    var mutation: String?
+
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        if let seeds, !(1...100_000_000).contains(seeds) {
+            throw ValidationError("--seeds must be from 1 to 100000000.")
+        }
+        if seed != nil, seeds != nil { throw ValidationError("Give --seed or --seeds, not both.") }
+        if verbose, seed == nil { throw ValidationError("--verbose needs --seed: it prints one run.") }
+        if exhaustive, seed != nil || seeds != nil { throw ValidationError("--exhaustive has no seed.") }
+        guard (1...30).contains(depth) else { throw ValidationError("--depth must be from 1 to 30.") }
+        guard from <= UInt64.max - 100_000_000 else { throw ValidationError("--from is too large.") }
+    }
+
+    private func brokenRule() throws -> Mutation? {
+        guard let mutation else { return nil }
+        guard let known = Mutation.named(mutation) else {
+            let names = Mutation.all.map { "  \($0.name): \($0.rule)" }.joined(separator: "\n")
+            throw CommandFailure.noSuchThing(
+                "there is no mutation “\(mutation)”. There are, each with the rule that it breaks:\n\(names)")
+        }
+        return known
+    }
+
+    func run() async throws {
+        guard mutation == nil || BrokenRules.areCompiled else {
+            throw CommandFailure(
+                .usage, "no-mutations",
+                "release builds cannot break rules, so that no node ever does. A debug build of the sources can: "
+                    + "swift run holdfast simulate --mutation \(mutation!)")
+        }
+        if mutation == "all" { return try await AllMutations(wantsJSON: output.json).run() }
+        let mutation = try brokenRule()
+        if exhaustive {
+            var bounds = ExhaustiveBounds(mutation: mutation)
+            bounds.depth = depth
+            return try ExhaustiveRun(bounds: bounds, wantsJSON: output.json).run()
+        }
+        if let seed {
+            try SingleRun(seed: seed, mutation: mutation, isVerbose: verbose, wantsJSON: output.json).run()
+        } else {
+            try ManyRuns(count: seeds ?? 100, from: from, mutation: mutation, wantsJSON: output.json).run()
+        }
+    }
+}
+
+/// `simulate --mutation all`: every rule broken in turn, at the seed that is known to show it.
+///
+/// Each in a process of its own, as an assertion of the core may be what notices.
+private struct AllMutations {
+    var wantsJSON: Bool
+
+    private struct Found: Encodable {
+        var mutation: String
+        var rule: String
+        var seed: UInt64
+        var isCaught: Bool
+        var byWhat: String
+    }
+
+    func run() async throws {
+        var results: [Found] = []
+        for mutation in Mutation.all {
+            let found = try await check(mutation)
+            results.append(found)
+            if wantsJSON { StandardOutput.json(found) }
+        }
+        if !wantsJSON {
+            var table = TextTable(("mutation", .left), ("seed", .right), ("caught by", .left))
+            for found in results {
+                table.add(found.mutation, "\(found.seed)", found.isCaught ? found.byWhat : "NOTHING")
+            }
+            table.print()
+        }
+        let missed = results.filter { !$0.isCaught }.map(\.mutation)
+        guard missed.isEmpty else {
+            throw CommandFailure(
+                .journal, "mutation-missed",
+                "no check noticed \(missed.joined(separator: ", ")) at the seed that used to show it. Run tools/simulate --find-seeds"
+            )
+        }
+    }
+
+    private func check(_ mutation: Mutation) async throws -> Found {
+        let child: ChildProcess
+        do throws(ChildError) {
+            child = try ChildProcess.start(
+                ChildProcess.Launch(
+                    executable: ownExecutable(),
+                    arguments: ["simulate", "--mutation", mutation.name, "--seed", "\(mutation.seed)", "--json"],
+                    errorFile: "/dev/null"))
+        } catch {
+            throw CommandFailure(.unavailable, "process", "a run could not be started: \(error)")
+        }
+        let exit = await child.waitForExit(timeout: .seconds(60))
+        let isCaught = exit != .code(CommandExit.done.rawValue) && exit != .code(CommandExit.usage.rawValue)
+        return Found(
+            mutation: mutation.name, rule: mutation.rule, seed: mutation.seed, isCaught: isCaught,
+            byWhat: violation(in: child.output) ?? "an assertion of the core")
+    }
+
+    /// The first words of what the run said; nil if it could not say anything any more.
+    private func violation(in output: String) -> String? {
+        guard let start = output.range(of: "\"violation\":\"") else { return nil }
+        let text = output[start.upperBound...].prefix { $0 != "\"" }
+        return text.count > 100 ? text.prefix(100) + "…" : String(text)
+    }
+}
+
+/// `simulate --exhaustive`: every state of a small group, and how many there were.
+private struct ExhaustiveRun {
+    var bounds: ExhaustiveBounds
+    var wantsJSON: Bool
+
+    func run() throws {
+        var check = ExhaustiveCheck(bounds)
+        let clock = ContinuousClock()
+        let start = clock.now
+        check.run()
+        let seconds = (clock.now - start) / .seconds(1)
+        if wantsJSON {
+            StandardOutput.json(Summary(check, seconds))
+        } else {
+            StandardOutput.line(
+                "3 nodes, \(bounds.commands) commands, \(bounds.crashes) crash, \(bounds.cuts) cut, \(bounds.timeouts) timers, "
+                    + "up to \(bounds.depth) steps after the first election")
+            StandardOutput.line("states by distance: \(check.levels.map(String.init).joined(separator: " "))")
+            StandardOutput.line(
+                "\(check.states) states, \(check.steps) steps, \(check.committing) states with something committed, "
+                    + "\(check.reelecting) with leaders of several terms, in \((seconds * 10).rounded() / 10) s")
+            StandardOutput.line(
+                check.isComplete
+                    ? "all states within the bounds were visited"
+                    : "the bound of \(bounds.statesMax) states was reached")
+            if check.violation == nil { StandardOutput.line("every rule held") }
+        }
+        if let violation = check.violation { throw CommandFailure(.journal, "rule-broken", violation) }
+    }
+
+    private struct Summary: Encodable {
+        var passed: Bool
+        var isComplete: Bool
+        var states: Int
+        var steps: Int
+        var levels: [Int]
+        var violation: String?
+        var seconds: Double
+
+        init(_ check: ExhaustiveCheck, _ seconds: Double) {
+            passed = check.violation == nil
+            isComplete = check.isComplete
+            (states, steps, levels) = (check.states, check.steps, check.levels)
+            violation = check.violation
+            self.seconds = seconds
+        }
+    }
+}
