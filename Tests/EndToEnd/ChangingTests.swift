@@ -25,7 +25,7 @@ extension EndToEnd {
             #expect(account.events.suffix(2) == [.arrived(cents: 80), .deposited(cents: 80, reference: "")])
         }
 
-        @Test func `no cent is lost while nodes go from one version to the next and back`() async throws {
+        @Test(.long) func `no cent is lost while nodes go from one version to the next and back`() async throws {
             let accounts = Workload<BankAccount> { random in
                 let cents = Int64.random(in: 1...100, using: &random)
                 switch Int.random(in: 0..<4, using: &random) {

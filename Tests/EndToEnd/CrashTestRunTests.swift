@@ -1,11 +1,31 @@
 import Foundation
 import HoldfastCLI
+import HoldfastJSON
 import Testing
 
 extension EndToEnd {
     /// Short runs of `holdfast crash-test`, for what no other end-to-end test covers.
     @Suite struct CrashTestRuns {
-        @Test func `ten thousand callers under whom an owner dies are all answered, each increment once`() async throws
+        /// Each occurs once before any occurs again; a slow machine gets through fewer of them.
+        @Test func `faults other than kills lose nothing and double nothing`() async throws {
+            try await Stage.run { stage in
+                let faults = "pause,terminate,point,cut,delay,full,flip,old,twice,reader,locker,clock,gone,trap"
+                let result = try await stage.run(
+                    [
+                        "crash-test", "--seconds", "30", "--pace", "5", "--seed", "11", "--json", "--faults", faults,
+                        "--folder", stage.folder + "/crash-test",
+                    ],
+                    timeout: .seconds(150))
+                #expect(result.exit == .code(0), "\(result)")
+                let report = try JSONValue.parse(result.output)
+                #expect(report["passed"] == true)
+                #expect(report["entriesCompared"]?.integer ?? 0 > 500, "\(result.output)")
+                #expect(report["faults"]?.object?.count ?? 0 >= 3, "\(result.output)")
+            }
+        }
+
+        @Test(.long) func `ten thousand callers under whom an owner dies are all answered, each increment once`()
+            async throws
         {
             try await Stage.run(isAlone: true) { stage in
                 let result = try await stage.run(
@@ -19,7 +39,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `packets lost between network namespaces cost nothing that was answered`() async throws {
+        @Test(.long) func `packets lost between network namespaces cost nothing that was answered`() async throws {
             try await Stage.run { stage in
                 let result = try await stage.run(
                     ["crash-test", "--seconds", "8", "--faults", "netns", "--seed", "5", "--json"],
@@ -28,5 +48,12 @@ extension EndToEnd {
                 #expect(result.output.contains(#""netns":"#) || result.output.contains("netns: skipped"), "\(result)")
             }
         }
+    }
+}
+
+extension Trait where Self == ConditionTrait {
+    /// For tests that only `tools/test --long` runs.
+    static var long: Self {
+        .enabled(if: ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1", "needs HOLDFAST_LONG=1")
     }
 }

@@ -35,7 +35,7 @@ extension EndToEnd {
 
     /// The examples as programs.
     @Suite struct ExamplePrograms {
-        @Test func `no article is lost or made when nodes stop, are cut off or end in mid-write`() async throws {
+        @Test(.long) func `no article is lost or made when nodes stop, are cut off or end in mid-write`() async throws {
             let workload = Workload<ShoppingCart> { random in
                 let quantity = Int.random(in: 1...9, using: &random)
                 if Int.random(in: 0..<3, using: &random) == 0 {
@@ -52,7 +52,7 @@ extension EndToEnd {
             #expect(summary.faults.values.reduce(0, +) > 0)
         }
 
-        @Test func `the examples' crash test moves money and lets orders expire under kill -9`() async throws {
+        @Test(.long) func `the examples' crash test moves money and lets orders expire under kill -9`() async throws {
             try await Stage.run { stage in
                 let run = try await stage.run(
                     ["crash-test", "--seconds", "6", "--json"], executable: builtProgram("holdfast-examples"),
@@ -86,8 +86,8 @@ extension EndToEnd {
                 return ["\(cents > 0) \(events.isEmpty) \(events.contains { $0.isOwn })"]
             }
             let failure = await #expect(throws: CrashTestFailure.self) {
-                try await both.crashTest(
-                    program: builtProgram("holdfast-examples"), nodes: 1, for: .seconds(1), faults: [.pause])
+                // The name alone finds the program beside the tests.
+                try await both.crashTest(program: "holdfast-examples", nodes: 1, for: .seconds(1), faults: [.pause])
             }
             let failed = try #require(failure)
             #expect(failed.findings == ["true false false"])

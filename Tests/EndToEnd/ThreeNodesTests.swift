@@ -37,8 +37,8 @@ extension EndToEnd {
             }
         }
 
-        /// One short run each; `tools/test --long` has the long ones.
-        @Test(arguments: [["cut", "delay"], ["full", "twice", "reader", "locker", "pause"], ["clock", "kill"]])
+        @Test(
+            .long, arguments: [["cut", "delay"], ["full", "twice", "reader", "locker", "pause"], ["clock", "kill"]])
         func `faults of network, disk and folder lose nothing and double nothing`(faults: [String]) async throws {
             try await Stage.run { stage in
                 let folder = stage.folder + "/crash-test"
