@@ -202,6 +202,14 @@ extension Simulation {
         let former = members.filter { shard.initialVoters.contains($0) && !shard.replicas.contains($0) }
         guard let member = pick(chance(1, of: 2) && !former.isEmpty ? former : members) else { return false }
         operatorTasks.ask(.move(shard.group, member))
+        if chance(2, of: 3) { moveBack(shard.group) }
         return true
+    }
+
+    /// Waits until a member has given up its replica, and moves the shard there (hazard removed-server).
+    private func moveBack(_ group: GroupID) {
+        let former = running.filter { $0.disk.tombstones[group] != nil }.compactMap(\.node).filter(members.contains)
+        guard let node = pick(former) else { return continueFault(after: span(50, 300)) { $0.moveBack(group) } }
+        operatorTasks.ask(.move(group, node))
     }
 }

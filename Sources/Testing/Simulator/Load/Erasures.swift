@@ -99,6 +99,10 @@ extension Simulation {
         case (.retrying, .committed), (.retrying, .answered):
             fail("a retry of an erased command of \(Self.name(number).text) took effect")
         case (.reading, .answered(let answered)):
+            // A duplicated frame may repeat the erasure before it is committed, and the second one takes a revision, too.
+            if scenario.doubled > 0, answered.revision == erasures[number].receipt!.revision + 1 {
+                erasures[number].receipt!.revision += 1
+            }
             if answered.revision != erasures[number].receipt!.revision
                 || !answered.value.text.contains(#""cents":0"#)
             {
