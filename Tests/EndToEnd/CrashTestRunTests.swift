@@ -6,13 +6,15 @@ import Testing
 extension EndToEnd {
     /// Short runs of `holdfast crash-test`, for what no other end-to-end test covers.
     @Suite struct CrashTestRuns {
-        /// Each occurs once before any occurs again; a slow machine gets through fewer of them.
+        /// Each occurs once before any occurs again; a slow machine gets through fewer of them. Faults that replace
+        /// a node or run broken code take too long here: `tools/test --long` has them.
         @Test func `faults other than kills lose nothing and double nothing`() async throws {
             try await Stage.run { stage in
-                let faults = "pause,terminate,point,cut,delay,full,flip,old,twice,reader,locker,clock,gone,trap"
+                let faults = "pause,terminate,point,cut,delay,full,twice,reader,locker,clock"
                 let result = try await stage.run(
                     [
-                        "crash-test", "--seconds", "30", "--pace", "5", "--seed", "11", "--json", "--faults", faults,
+                        "crash-test", "--seconds", "25", "--pace", "5", "--callers", "8", "--seed", "11", "--json",
+                        "--faults", faults,
                         "--folder", stage.folder + "/crash-test",
                     ],
                     timeout: .seconds(150))
