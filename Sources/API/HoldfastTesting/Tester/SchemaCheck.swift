@@ -1,0 +1,186 @@
+internal import Foundation
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastSchemas
+
+extension EntityTester {
+    /// Compares the form of the kind's stored data with a file under version control, `KIND.schema.json` in the folder
+    /// above the test's.
+    ///
+    /// ```swift
+    /// @Test func `what is stored keeps its form, or has a new version`() throws { try EntityTester<BankAccount>.checkSchema() }
+    /// ```
+    /// It fails, with instructions, if the state or an event has another form than the file has for the kind's version.
+    /// `HOLDFAST_RECORD_SCHEMAS=1 swift test` writes today's form into the file. The file keeps the forms of earlier
+    /// versions, with an example of each event: today's code must read them all, and every change in `upcasts` must
+    /// concern an event that existed. The examples are generated from the types; replace them by real ones if an upcast
+    /// needs that.
+    ///
+    /// Changes are not noticed in types that check or encode their values themselves.
+    /// - Parameter file: of the test.
+    /// - Throws: ``EntityFlaw``
+    public static func checkSchema(file: String = #filePath) throws {
+        let folder = URL(fileURLWithPath: file).deletingLastPathComponent().deletingLastPathComponent()
+        let isRecording = !(ProcessInfo.processInfo.environment["HOLDFAST_RECORD_SCHEMAS"] ?? "").isEmpty
+        try checkSchema(at: folder.appendingPathComponent("\(E.kind).schema.json").path, isRecording: isRecording)
+    }
+
+    static func checkSchema(at path: String, isRecording: Bool) throws {
+        if let flaw = E.flawOfKind { throw EntityFlaw(.schema, flaw) }
+        var forms = try StoredForms(path: path)
+        let own = try StoredForms.Form(E.self)
+        if let newest = forms.newest, newest > E.version {
+            throw EntityFlaw(
+                .schema,
+                "the kind “\(E.kind)” is of version \(E.version), and \(path) knows version \(newest): a version never goes down"
+            )
+        }
+        if isRecording {
+            forms[E.version] = own
+            try forms.write(to: path)
+        }
+        let record = "run `HOLDFAST_RECORD_SCHEMAS=1 swift test`, and check the file in"
+        guard let recorded = forms[E.version] else {
+            throw EntityFlaw(
+                .schema, "\(path) does not have version \(E.version) of the kind “\(E.kind)” yet: \(record)")
+        }
+        if let difference = recorded.difference(from: own) {
+            throw EntityFlaw(
+                .schema,
+                """
+                \(difference), and the kind “\(E.kind)” is still of version \(E.version). Raise `version`, say in `upcasts` how older events read now, and \(record). \
+                If nothing has been stored by version \(E.version) yet, that last step is all.
+                """)
+        }
+        try checkEvents(of: forms, path)
+    }
+
+    /// Today's code must read what every version has written.
+    private static func checkEvents(of forms: StoredForms, _ path: String) throws(EntityFlaw) {
+        let coder = JSONCoder<E.Event>()
+        let events = forms.examples
+        for (event, version) in events {
+            do throws(JSONError) { _ = try E.read(event.serialized(), of: version, by: coder) } catch {
+                throw EntityFlaw(
+                    .schema,
+                    "version \(version) stores events such as \(event), and version \(E.version) cannot read that: \(error). Say in `upcasts` how it reads now"
+                )
+            }
+        }
+        // If the first versions are unknown, so are their events.
+        guard forms[1] != nil, let unused = E.upcasts.unused(by: events).first else { return }
+        throw EntityFlaw(
+            .schema, "`upcasts` changes the event \(unused), and no version before that has such an event, says \(path)"
+        )
+    }
+}
+
+/// The file of `checkSchema`.
+private struct StoredForms {
+    private var versions: [UInt32: Form] = [:]
+
+    /// The form of what a version of a kind stores.
+    struct Form {
+        var state: JSONValue
+        var event: JSONValue
+        /// An example of each event, as in the journal.
+        var examples: [JSONValue]
+
+        init<E: Entity>(_: E.Type) throws {
+            state = Schema.of(E.self).sorted
+            event = Schema.of(E.Event.self).sorted
+            guard state != [:], event != [:] else {
+                throw EntityFlaw(
+                    .schema,
+                    "the \(state == [:] ? "state" : "events") of “\(E.kind)” are coded by hand, so no change of their form can be seen here: test them on stored JSON, with `EntityTester(stored:by:)`"
+                )
+            }
+            let coder = JSONCoder<E.Event>()
+            examples = try Schema.examples(of: E.Event.self).map { try JSONValue.parse(coder.encode($0)) }
+        }
+
+        init?(_ json: JSONValue) {
+            guard let state = json["state"], let event = json["event"], let examples = json["examples"]?.array else {
+                return nil
+            }
+            (self.state, self.event, self.examples) = (state, event, examples)
+        }
+
+        var json: JSONValue { ["state": state, "event": event, "examples": .array(examples)] }
+
+        /// The first difference of today's form; nil if there is none.
+        func difference(from own: Form) -> String? {
+            state.difference(from: own.state, at: "the state") ?? event.difference(from: own.event, at: "an event")
+        }
+    }
+
+    /// Empty if the file does not exist.
+    init(path: String) throws {
+        guard let data = FileManager.default.contents(atPath: path) else { return }
+        let json: JSONValue
+        do throws(JSONError) { json = try JSONValue.parse(Array(data)) } catch {
+            throw EntityFlaw(.schema, "\(path) is no JSON: \(error)")
+        }
+        for member in json["versions"]?.object?.members ?? [] {
+            guard let version = UInt32(member.key), let form = Form(member.value) else {
+                throw EntityFlaw(
+                    .schema, "\(path) has a version “\(member.key)” that is not as `checkSchema` writes it")
+            }
+            versions[version] = form
+        }
+    }
+
+    subscript(version: UInt32) -> Form? {
+        get { versions[version] }
+        set { versions[version] = newValue }
+    }
+
+    var newest: UInt32? { versions.keys.max() }
+
+    var examples: [(event: JSONValue, version: UInt32)] {
+        versions.sorted { $0.key < $1.key }.flatMap { version, form in form.examples.map { ($0, version) } }
+    }
+
+    func write(to path: String) throws {
+        let members = versions.sorted { $0.key < $1.key }.map { ("\($0.key)", $0.value.json) }
+        let json: JSONValue = ["versions": .object(JSONObject(members))]
+        try Data(json.serializedForPeople() + [UInt8(ascii: "\n")]).write(
+            to: URL(fileURLWithPath: path), options: .atomic)
+    }
+}
+
+extension JSONValue {
+    /// A schema in a fixed order, whatever the order of a type's members and cases.
+    fileprivate var sorted: JSONValue {
+        switch self {
+        case .object(let object):
+            .object(JSONObject(object.members.sorted { $0.key < $1.key }.map { ($0.key, $0.value.sorted) }))
+        case .array(let elements): .array(elements.map(\.sorted).sorted { $0.description < $1.description })
+        default: self
+        }
+    }
+
+    /// The first difference of `today` from this schema, as text; nil if there is none.
+    fileprivate func difference(from today: JSONValue, at place: String) -> String? {
+        guard self != today else { return nil }
+        // A member's name is a better message than its requirements.
+        if let old = parts, let new = today.parts {
+            if let added = new.keys.first(where: { old[$0] == nil }) { return "\(place) has a new “\(added)”" }
+            for part in old.members {
+                guard let now = new[part.key] else { return "\(place) has no “\(part.key)” any more" }
+                if let difference = part.value.difference(from: now, at: "“\(part.key)” of \(place)") {
+                    return difference
+                }
+            }
+        }
+        return "\(place) was \(self) and is \(today)"
+    }
+
+    /// The schemas of an object's members, or of an enum's cases, by name.
+    private var parts: JSONObject? {
+        guard let cases = self["oneOf"]?.array else { return self["properties"]?.object }
+        var parts = JSONObject()
+        for member in cases.flatMap({ $0["properties"]?.object?.members ?? [] }) { parts[member.key] = member.value }
+        return parts
+    }
+}

@@ -1,0 +1,257 @@
+internal import HoldfastDirectory
+internal import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastRaft
+
+/// What all nodes must agree on, collected during the run.
+struct CommitWatch {
+    private let kind: String
+    /// Each group's committed entries, from the first on.
+    private(set) var logs: [[Entry]] = []
+    /// The leader of each term: (machine, process).
+    private var leaders: [[Term: Leader]] = []
+    /// The newest term in which a group was led.
+    private(set) var newestTerm: [Term] = []
+    /// Each entity's value after the newest committed entry.
+    private(set) var values: [[UInt8]: Int64] = [:]
+    /// The committed state of the directory.
+    private(set) var directory = DirectoryState()
+
+    struct Leader: Hashable {
+        var host: Int
+        var start: UInt64
+    }
+
+    init(kind: String) { self.kind = kind }
+
+    private mutating func make(_ group: GroupID) -> Int {
+        let slot = Int(group.rawValue)
+        while logs.count <= slot {
+            logs.append([])
+            leaders.append([:])
+            newestTerm.append(.zero)
+        }
+        return slot
+    }
+
+    func log(_ group: GroupID) -> [Entry] {
+        let slot = Int(group.rawValue)
+        return slot < logs.count ? logs[slot] : []
+    }
+
+    func count(_ group: GroupID) -> Int {
+        let slot = Int(group.rawValue)
+        return slot < logs.count ? logs[slot].count : 0
+    }
+
+    /// The group of an entity; there is only one kind.
+    func group(of entity: [UInt8]) -> GroupID? { directory.kind(kind)?.group(of: entity) }
+
+    func isRemoved(_ node: NodeID?) -> Bool {
+        guard let node, let status = directory.member(node)?.status else { return false }
+        return status == .removed
+    }
+
+    /// Records a leader. Returns a violation, if any.
+    mutating func lead(_ group: GroupID, _ term: Term, _ leader: Leader) -> String? {
+        let slot = make(group)
+        newestTerm[slot] = max(newestTerm[slot], term)
+        guard let known = leaders[slot].updateValue(leader, forKey: term), known != leader else { return nil }
+        return "two leaders of group \(group) in term \(term): machines \(known.host) and \(leader.host)"
+    }
+
+    func newestTerm(of group: GroupID) -> Term {
+        let slot = Int(group.rawValue)
+        return slot < newestTerm.count ? newestTerm[slot] : .zero
+    }
+
+    /// The checksum at a committed index; nil if nothing is known to be committed there.
+    func checksum(_ group: GroupID, at index: LogIndex) -> UInt64? {
+        let slot = Int(group.rawValue)
+        guard logs.indices.contains(slot), index > .zero, index.rawValue <= logs[slot].count else { return nil }
+        return logs[slot][Int(index.rawValue) - 1].checksum
+    }
+
+    /// Records newly committed entries. Returns a violation, if any.
+    mutating func extend(_ group: GroupID, with entries: ArraySlice<Entry>) -> String? {
+        let slot = make(group)
+        for entry in entries {
+            guard entry.index.rawValue == logs[slot].count + 1, entry.follows(logs[slot].last?.checksum ?? 0) else {
+                return
+                    "the committed log of group \(group) does not go on with entry \(entry.index) of term \(entry.term)"
+            }
+            logs[slot].append(entry)
+            guard entry.type == .record else { continue }
+            guard let record = try? EntryRecord(encoded: entry.payload) else {
+                return "entry \(entry.index) of group \(group) cannot be read"
+            }
+            if group == .directory {
+                if let problem = apply(record, at: entry.index) { return problem }
+            } else if let value = Int64(record.reply.text) {
+                values[record.entity] = value
+            }
+        }
+        return nil
+    }
+
+    private mutating func apply(_ record: EntryRecord, at index: LogIndex) -> String? {
+        guard let events = try? JSON.decode([DirectoryEvent].self, from: record.events) else {
+            return "directory entry \(index) cannot be read"
+        }
+        for event in events { directory.apply(event) }
+        return nil
+    }
+}
+
+/// Invariants after every step. Only what has changed since the host's last turn is checked.
+extension Simulation {
+    func look(at host: SimulatedHost, _ engine: Engine) {
+        var seen = host.seen
+        host.seen = []
+        engine.forEachReplica { view in
+            let group = Int(view.group.rawValue)
+            while seen.count <= group { seen.append(SimulatedHost.Seen()) }
+            check(view, &seen[group], host, engine)
+        }
+        host.seen = seen
+    }
+
+    private func check(_ view: ReplicaView, _ seen: inout SimulatedHost.Seen, _ host: SimulatedHost, _ engine: Engine) {
+        defer { seen.lastIndex = view.lastIndex }
+        if seen.incarnation != view.incarnation {
+            seen = SimulatedHost.Seen()
+            seen.incarnation = view.incarnation
+            checkPromise(view.group, host, engine)
+        } else if seen.term == view.term, seen.role == view.role, seen.commit == view.commit,
+            seen.configurationIndex == view.configurationIndex, seen.isQuiescent == view.isQuiescent
+        {
+            return
+        }
+        if view.term < seen.term { fail("the term of group \(view.group) on node \(engine.node) goes back") }
+        // The index alone is not enough: a checkpoint may replace an entry that was truncated.
+        let voters = engine.raft(of: view.group)?.configuration.voters ?? []
+        if view.role == .leader, seen.role != .leader || seen.term != view.term {
+            elected(view, host, voters, seen.voters)
+        }
+        if seen.role == .leader, view.role != .leader, view.lastIndex > seen.commit { tally.note(hazard: .handoff) }
+        if view.isQuiescent, !seen.isQuiescent, view.role == .leader { tally.note(hazard: .manyGroups) }
+        if view.role == .leader, view.configurationIndex > seen.configurationIndex, seen.configurationIndex > .zero {
+            tally.note(hazard: .membership)
+        }
+        if view.commit < seen.commit {
+            fail(
+                "the commit index of group \(view.group) on node \(engine.node) goes back from \(seen.commit) to \(view.commit)"
+            )
+        }
+        if view.commit > seen.commit {
+            committed(view, host, voters, seen.voters, wasLeader: seen.role == .leader && seen.term == view.term)
+        }
+        seen.term = view.term
+        seen.role = view.role
+        seen.commit = view.commit
+        seen.configurationIndex = view.configurationIndex
+        seen.isQuiescent = view.isQuiescent
+        seen.voters = voters
+    }
+
+    /// After its start, a node reads its directory again from an old commit index on. Meanwhile it must not give up
+    /// replicas that a later entry requires.
+    func checkDirectory(_ host: SimulatedHost, givingUp group: GroupID) {
+        guard let end = host.directoryEnd, host.disk.entry(.directory, end.index)?.checksum == end.checksum,
+            let applied = host.engine?.applied(of: .directory), applied < end.index
+        else { return }
+        fail(
+            "node \(host.node!) gives up its replica of group \(group) by a directory of entry \(applied), and had entry \(end.index) "
+                + "when it started")
+    }
+
+    /// A replica knows how far the logs of this node's earlier replicas of the group went.
+    private func checkPromise(_ group: GroupID, _ host: SimulatedHost, _ engine: Engine) {
+        guard !host.isDamaged, let farthest = host.givenUp[group], let raft = engine.raft(of: group) else { return }
+        guard raft.promised.map({ $0 < farthest }) ?? true else { return }
+        fail(
+            "node \(engine.node) has acknowledged entries of group \(group) up to \(farthest.index) of term \(farthest.term), gave them up, and "
+                + "would now vote for a log without them")
+    }
+
+    /// A leader's votes must be on the disks of those who gave them (Raft, figure 2: persistent state on all servers).
+    private func isElected(_ view: ReplicaView, _ host: SimulatedHost, by voters: [NodeID]) -> Bool {
+        let votes = voters.count { voter in
+            guard let number = hostOfNode[voter] else { return false }
+            return hosts[number].disk.holdsVote(view.group, view.term, host.node)
+                || hosts[number].diskBeforeDamage?.holdsVote(view.group, view.term, host.node) == true
+        }
+        return votes > voters.count / 2
+    }
+
+    private func elected(_ view: ReplicaView, _ host: SimulatedHost, _ voters: [NodeID], _ before: [NodeID]) {
+        log("node \(host.node!) leads group \(view.group) in term \(view.term)")
+        // The last entry is the first of its own term.
+        if view.lastIndex.rawValue > view.commit.rawValue + 1 { tally.note(hazard: .olderTerms) }
+        let leader = CommitWatch.Leader(host: host.number, start: host.starts)
+        if let problem = watch.lead(view.group, view.term, leader) { fail(problem) }
+        // Members may have changed in the same turn.
+        guard !isElected(view, host, by: voters), !isElected(view, host, by: before) else { return }
+        fail(
+            "node \(host.node!) leads group \(view.group) in term \(view.term) by votes that no majority of \(voters) has on its disks"
+        )
+    }
+
+    /// A replica's commit index has advanced: it must agree with all others, and the new entries must be durable on a
+    /// majority.
+    private func committed(
+        _ view: ReplicaView, _ host: SimulatedHost, _ voters: [NodeID], _ before: [NodeID], wasLeader: Bool
+    ) {
+        let (group, index) = (view.group, view.commit)
+        if let checksum = watch.checksum(group, at: index) {
+            if checksum != view.checksum {
+                fail("node \(host.node!) has committed another entry \(index) of group \(group) than others have")
+            }
+            return
+        }
+        // Members may have changed in the same turn: the majority is one of those before or after.
+        guard isDurable(group, index, view.checksum, by: voters) || isDurable(group, index, view.checksum, by: before)
+        else {
+            return fail(
+                "node \(host.node!) commits entry \(index) of group \(group) in term \(view.term), which no majority of \(voters) holds durably"
+            )
+        }
+        let known = LogIndex(UInt64(watch.count(group)))
+        defer { checkOwnTerm(view, wasLeader) }
+        for candidate in hosts where !candidate.isDamaged {
+            guard let disk = candidate.disk.groups[group], disk.before.index <= known,
+                disk.entry(index)?.checksum == view.checksum
+            else { continue }
+            let news = disk.entries[(known - disk.before.index)..<(index - disk.before.index)]
+            if let problem = watch.extend(group, with: news) { fail(problem) }
+            return
+        }
+        fail("no disk has the committed entry \(index) of group \(group) undamaged")
+    }
+
+    /// A leader commits earlier terms' entries only through an entry of its own term (Raft §5.4.2).
+    private func checkOwnTerm(_ view: ReplicaView, _ wasLeader: Bool) {
+        guard wasLeader, view.role == .leader, violation == nil,
+            let entry = watch.log(view.group).last, entry.index == view.commit, entry.term != view.term
+        else { return }
+        fail(
+            "the leader of group \(view.group) in term \(view.term) commits entry \(entry.index) of term \(entry.term) by count"
+        )
+    }
+
+    /// Whether a majority of `voters` holds the entry durably, or did so until a fault destroyed its disk.
+    private func isDurable(_ group: GroupID, _ index: LogIndex, _ checksum: UInt64, by voters: [NodeID]) -> Bool {
+        var holders = 0
+        for voter in voters {
+            guard let number = hostOfNode[voter] else { continue }
+            if hosts[number].disk.holds(group, index, checksum)
+                || hosts[number].diskBeforeDamage?.holds(group, index, checksum) == true
+            {
+                holders += 1
+            }
+        }
+        return !voters.isEmpty && holders > voters.count / 2
+    }
+}

@@ -1,0 +1,167 @@
+internal import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastPrimitives
+internal import HoldfastShards
+
+/// A command or query that crashes the process that executes it. Callers send it until it is refused.
+///
+/// Callers may or may not know that a process was lost, as over HTTP. So the nodes' own knowledge must protect the next
+/// process.
+struct Poison {
+    let number: Int
+    let entity: [UInt8]
+    let isCommand: Bool
+    var attempt: UInt64 = 0
+    /// Whether the next caller knows that a process was lost.
+    var knowsOfLoss = false
+    /// Processes that crashed.
+    var deaths = 0
+    /// How many faults occurred before the first crash.
+    var faultsBefore = 0
+
+    /// The callers' tokens begin lower, the operator's higher.
+    static let tokens: UInt64 = 0xF000
+    var token: UInt64 { (Self.tokens + UInt64(number)) << 40 | attempt }
+    var payload: [UInt8] { Array((isCommand ? #"{"by":1,"poison":\#(number)}"# : #"{"poison":\#(number)}"#).utf8) }
+
+    func request(_ kind: String) -> Request {
+        if isCommand {
+            return .command(
+                EntityCommand(
+                    kind: kind, entity: entity, name: "increment", payload: payload,
+                    request: .key(Array("poison-\(number)".utf8)),
+                    attempt: knowsOfLoss ? .afterLoss : attempt > 1 ? .again : .first))
+        }
+        return .query(
+            EntityQuery(
+                kind: kind, entity: entity, name: "balance", payload: payload, consistency: .linearizable,
+                attempt: knowsOfLoss ? .afterLoss : .first))
+    }
+
+    static func isPoison(_ payload: [UInt8]) -> Bool { payload.text.contains("poison") }
+}
+
+/// Checks what a process is about to execute, like the folder's mark, and crashes it if it is poison.
+final class PoisonMark: ExecutionMark {
+    private unowned let host: SimulatedHost
+    private var begun: LastExecution?
+    init(_ host: SimulatedHost) { self.host = host }
+
+    func begin(
+        _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?
+    ) {
+        begun = nil
+        guard Poison.isPoison(payload) else { return }
+        begun = LastExecution(
+            Execution(step, kind: kind, entity: entity, name: name, payload: Execution.digest(payload)),
+            request: request)
+    }
+
+    func remember(_ refused: UInt64) { host.refused.insert(refused) }
+    var remembered: Set<UInt64> { host.refused }
+    func forget(where _: ([UInt8]) -> Bool) {}
+
+    func end(wasExecuted: Bool) {
+        if wasExecuted, host.fatalExecution == nil { host.fatalExecution = begun }
+        begun = nil
+    }
+}
+
+extension Simulation {
+    func startPoisons() {
+        for number in 0..<Int.random(in: 1...2, using: &generator) {
+            poisons.append(Poison(number: number, entity: entity(), isCommand: chance(1, of: 2)))
+            schedulePoison(number, after: span(1_200, 3_000))
+        }
+    }
+
+    /// Sends it later, unless another attempt comes first.
+    private func schedulePoison(_ number: Int, after span: Span) {
+        continueFault(after: span) { [attempt = poisons[number].attempt] in
+            if $0.poisons[number].attempt == attempt { $0.sendPoison(number) }
+        }
+    }
+
+    private func sendPoison(_ number: Int) {
+        poisons[number].attempt += 1
+        let host = generator.pick(hosts)
+        schedulePoison(number, after: host.isRunning ? span(1_600, 2_500) : span(5, 60))
+        guard host.isRunning, host.node != nil else { return }
+        tally.note(.poison)
+        let (request, token) = (poisons[number].request(runtime.name), poisons[number].token)
+        after(.zero, in: host) { run in run.turn(host) { $0.request(request, token: token) } }
+    }
+
+    func poisonAnswered(_ token: UInt64, _ response: Response) {
+        let number = Int(token >> 40) - Int(Poison.tokens)
+        guard poisons.indices.contains(number), poisons[number].token == token else { return }
+        guard case .failed(let failure) = response else {
+            return fail("a request whose execution crashes processes was answered: \(response)")
+        }
+        if failure.outcome == .invalid, failure.failure.code != .unknownKind {
+            guard failure.failure.code == .fatal else {
+                return fail("poison \(number) was refused: \(failure.failure)")
+            }
+            tally.note(hazard: .trappingCode)
+            // Another client sends the same request soon.
+            poisons[number].knowsOfLoss = false
+        }
+        poisons[number].attempt += 1
+        schedulePoison(number, after: span(20, 400))
+    }
+
+    /// The host's process has executed poison, so its turn did not end.
+    func crash(_ host: SimulatedHost, of execution: LastExecution) {
+        drawing(for: .poison) { poisoned(host, by: execution) }
+    }
+
+    private func poisoned(_ host: SimulatedHost, by execution: LastExecution) {
+        host.fatalExecution = nil
+        host.lastExecution = execution
+        for number in poisons.indices where Execution.digest(poisons[number].payload) == execution.execution.payload {
+            poisons[number].deaths += 1
+            if chance(1, of: 2) { poisons[number].knowsOfLoss = true }
+            poisons[number].attempt += 1
+            schedulePoison(number, after: span(1, 40))
+            if poisons[number].deaths == 1 { poisons[number].faultsBefore = faultCount }
+            // Nodes tell each other by messages what crashed a process. With faults in between, the messages may be
+            // lost, and a second process may crash. (A known gap; docs/internals/testing.md.)
+            guard poisons[number].deaths == 1 || poisons[number].faultsBefore < faultCount else {
+                return fail(
+                    "a second process crashed of the same \(poisons[number].isCommand ? "command" : "query"), node \(host.node!)"
+                )
+            }
+        }
+        crash(host, isNoticed: true, because: "of what it executed")
+        restart(host, after: span(50, 800))
+    }
+
+    /// Counts the faults that can keep messages from a node.
+    private var faultCount: Int {
+        let harmless: [SimulatedFault] = [.double, .delay, .reorder, .staleFrame, .clockJump, .busy, .poison]
+        return tally.faults.filter { !harmless.contains($0) }.reduce(0) { $0 + tally[$1] }
+    }
+
+    func startTrial(_ run: TrialRun, on host: SimulatedHost) {
+        after(drawing(for: .poison) { span(1, 30) }, in: host) { $0.endTrial(run, on: host) }
+    }
+
+    private func endTrial(_ run: TrialRun, on host: SimulatedHost) {
+        guard let engine = host.engine else { return }
+        var end = TrialEnd.survived
+        var number = 0
+        while let execution = engine.execution(number, of: run) {
+            if poisons.contains(where: { Execution.digest($0.payload) == execution.payload }) {
+                end = .ended(after: number, isProof: true)
+                break
+            }
+            // The copy may be killed, or the machine may be too busy for it.
+            if isChaos, drawing(for: .poison, { chance(1, of: 8) }) {
+                end = .ended(after: number, isProof: false)
+                break
+            }
+            number += 1
+        }
+        turn(host) { $0.tried(run, end) }
+    }
+}

@@ -1,0 +1,195 @@
+internal import HoldfastDirectory
+internal import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// An entity that is created to be erased, and its next step.
+struct Erasure {
+    enum Stage: Hashable {
+        /// The number of commands that are still to be sent, each with its own key.
+        case using(Int)
+        case tracing
+        case erasing(traces: [UInt8])
+        /// A retry of the first command must not take effect.
+        case retrying
+        case reading
+        /// Creates the entity again, whose revisions continue.
+        case reviving
+        case done
+    }
+
+    var stage: Stage
+    /// The highest revision that an answer had before the erasure.
+    var lastSeen: UInt64 = 0
+    var receipt: ErasureReceipt?
+    var isRevived = false
+}
+
+/// Erases entities under every fault: their data must not be on any disk afterwards, and all replicas must have the
+/// same state.
+extension Simulation {
+    static let erasablePrefix = "gone"
+    private static func name(_ number: Int) -> [UInt8] { Array("\(erasablePrefix)\(number)".utf8) }
+    private static func key(_ number: Int, _ command: Int) -> [UInt8] { Array("key-of-gone\(number)-\(command)".utf8) }
+
+    func startErasures() {
+        guard load?.older != nil else { return }
+        for number in 0..<3 {
+            erasures.append(Erasure(stage: .using(Int.random(in: 1...4, using: &generator))))
+            after(span(800, 3_500)) { $0.operatorTasks.ask(.erase(number)) }
+        }
+    }
+
+    func erasureRequest(_ number: Int) -> Request? {
+        guard let kind = watch.directory.kind(runtime.name) else { return nil }
+        let name = Self.name(number)
+        func command(_ offset: Int) -> Request {
+            .command(
+                EntityCommand(
+                    kind: kind.name, entity: name, name: "earn", payload: Array(#"{"cents":7}"#.utf8),
+                    request: .key(Self.key(number, offset)), attempt: .again))
+        }
+        func question(_ topic: ShardQuestion.Topic) -> Request {
+            .shard(ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), topic: topic))
+        }
+        switch erasures[number].stage {
+        case .using(let left): return command(left)
+        case .tracing: return question(.traces(of: name))
+        case .erasing(let traces): return question(.erase(name, traces: traces))
+        case .retrying: return command(1)
+        case .reading:
+            return .query(EntityQuery(kind: kind.name, entity: name, name: "", payload: [], consistency: .linearizable))
+        case .reviving: return command(99)
+        case .done: return nil
+        }
+    }
+
+    /// - Returns: whether all steps are done.
+    func erasureAnswered(_ number: Int, _ response: Response) -> Bool {
+        let stage = erasures[number].stage
+        switch (stage, response) {
+        case (.using(let left), .committed(let committed)):
+            erasures[number].lastSeen = max(erasures[number].lastSeen, committed.revision)
+            erasures[number].stage = left > 1 ? .using(left - 1) : .tracing
+        case (.using(let left), .answered):
+            erasures[number].stage = left > 1 ? .using(left - 1) : .tracing
+        case (.tracing, .document(let body)): erasures[number].stage = .erasing(traces: body)
+        case (.erasing, .document(let body)):
+            guard let receipt = try? JSON.decode(ErasureReceipt.self, from: body) else {
+                fail("an erasure was answered with \(body.text)")
+                return true
+            }
+            log(
+                "\(Self.name(number).text) is erased by entry \(receipt.index) at revision \(receipt.revision)"
+            )
+            if receipt.revision <= erasures[number].lastSeen {
+                fail("an entity at revision \(erasures[number].lastSeen) is erased at revision \(receipt.revision)")
+            }
+            erasures[number].receipt = receipt
+            erasures[number].stage = .retrying
+        case (.erasing, .failed(let failure)):
+            log("\(Self.name(number).text) is not erased: \(failure.failure.message)")
+            erasures[number].stage = .tracing
+        case (.retrying, .failed(let failure)) where failure.failure.code == .erased: erasures[number].stage = .reading
+        // An owner that does not know yet that it was deposed may give the first answer again. The next owner must not.
+        case (.retrying, .committed(let committed)) where committed.index < erasures[number].receipt!.index: break
+        case (.retrying, .committed), (.retrying, .answered):
+            fail("a retry of an erased command of \(Self.name(number).text) took effect")
+        case (.reading, .answered(let answered)):
+            // A duplicated frame may repeat the erasure before it is committed, and the second one takes a revision, too.
+            if scenario.doubled > 0, answered.revision == erasures[number].receipt!.revision + 1 {
+                erasures[number].receipt!.revision += 1
+            }
+            if answered.revision != erasures[number].receipt!.revision
+                || !answered.value.text.contains(#""cents":0"#)
+            {
+                fail(
+                    "an entity that was erased at revision \(erasures[number].receipt!.revision) is \(answered.value.text) at revision "
+                        + "\(answered.revision)")
+            }
+            let comesAgain = chance(1, of: 3)
+            erasures[number].stage = comesAgain ? .reviving : .done
+        case (.reviving, .committed(let committed)):
+            if committed.revision != erasures[number].receipt!.revision + 1 {
+                fail(
+                    "an entity that was erased at revision \(erasures[number].receipt!.revision) goes on at \(committed.revision)"
+                )
+            }
+            erasures[number].isRevived = true
+            erasures[number].stage = .done
+        default: log("\(Self.name(number).text), \(stage), gets: \(response)")
+        }
+        return erasures[number].stage == .done
+    }
+
+    /// Whether an entity's events may be removed from a journal before others'.
+    static func isErasable(_ entity: [UInt8]) -> Bool { entity.starts(with: erasablePrefix.utf8) }
+
+    /// No disk with a checkpoint after an erasure may contain data of the erased entity.
+    func checkErasures() {
+        for (number, one) in erasures.enumerated() where !one.isRevived {
+            guard let receipt = one.receipt, let group = watch.group(of: Self.name(number)) else { continue }
+            for host in hosts where !host.isDamaged && !watch.isRemoved(host.node) {
+                guard let disk = host.disk.groups[group], disk.base.index >= receipt.index else { continue }
+                guard let place = disk.place(of: Self.name(number)) else { continue }
+                return fail(
+                    "\(Self.name(number).text) is erased, and node \(host.node!) has it \(place)"
+                )
+            }
+        }
+    }
+}
+
+extension SimulatedDisk.Group {
+    /// Where data of an entity is still found.
+    fileprivate func place(of name: [UInt8]) -> String? {
+        func has(_ bytes: [UInt8]) -> Bool {
+            bytes.count >= name.count
+                && (0...bytes.count - name.count).contains { bytes[$0..<$0 + name.count].elementsEqual(name) }
+        }
+        if let entry = entries.first(where: { has($0.payload) }) { return "in entry \(entry.index)" }
+        if tables.states[name] != nil { return "among its states" }
+        if tables.keys.keys.contains(where: { $0.entity == name }) { return "among its request keys" }
+        return has(tables.meta) ? "in its checkpoint" : nil
+    }
+
+    mutating func scrub(_ scrub: Scrub) {
+        // If the shard's owner had a shorter log, it could not list all entries.
+        let older = entries.prefix { $0.index < scrub.first }.filter {
+            (try? EntryRecord(encoded: $0.payload)).map { scrub.isOf($0.entity) } ?? false
+        }
+        for index in scrub.entries + older.map(\.index) where index > before.index && index <= last.index {
+            let place = index - before.index - 1
+            if let blank = BlankRecord.payload(erasing: entries[place].payload) { entries[place].payload = blank }
+        }
+        tables.scrub(scrub)
+    }
+}
+
+extension SimulatedDisk.Tables {
+    mutating func scrub(_ scrub: Scrub) {
+        states = states.filter { !scrub.isOf($0.key) || $0.value.revision > scrub.revision }
+        keys = keys.filter { !scrub.isOf($0.key.entity) || $0.value.reply.index > scrub.index }
+    }
+
+    /// Leaves out what may differ until all replicas have applied an erasure: the erased entities, and answers that are
+    /// already blank.
+    func withoutErased(like other: SimulatedDisk.Tables) -> SimulatedDisk.Tables {
+        var tables = self
+        tables.states = states.filter { !Simulation.isErasable($0.key) }
+        tables.keys = keys.filter { !Simulation.isErasable($0.key.entity) }
+        tables.meta = Array(meta.text.replacing(#","hasBlanks":true"#, with: "").utf8)
+        for (client, session) in other.sessions {
+            guard var own = tables.sessions[client], own.replies.count == session.replies.count else { continue }
+            for (place, reply) in session.replies.enumerated()
+            where reply.reply.outcome.isBlank && reply.reply.index == own.replies[place].reply.index {
+                own.replies[place] = reply
+            }
+            tables.sessions[client] = own
+        }
+        return tables
+    }
+}

@@ -1,0 +1,383 @@
+internal import HoldfastEngine
+internal import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// The durable contents of a node's journal. A batch takes effect completely or not at all.
+struct SimulatedDisk {
+    struct Group {
+        var descriptor: GroupDescriptor
+        var term: Term = .zero
+        var vote: NodeID?
+        /// The positions at which earlier replicas' logs ended.
+        var promised: LogPosition?
+        var base: SnapshotPoint
+        /// The position before the oldest entry: all zero unless the log was trimmed or began with a checkpoint.
+        var before = Position()
+        var entries: [Entry] = []
+        var commit: LogIndex = .zero
+        var tables = Tables()
+        /// The parts of an incoming checkpoint, which a crash loses.
+        var staged: Tables?
+
+        /// The group's members according to the newest configuration in the log.
+        var configuration: Configuration {
+            for entry in entries.reversed() where entry.type == .configuration {
+                if let configuration = try? Configuration(decoding: entry.payload) { return configuration }
+            }
+            // The checkpoint includes trimmed entries.
+            return base.configuration
+        }
+
+        /// The furthest end of any log that replicas of the group had on this disk.
+        var farthest: LogPosition? {
+            let end = LogPosition(term: last.term, index: last.index)
+            return end.index > .zero ? max(promised ?? end, end) : promised
+        }
+
+        /// The end of the log.
+        var last: Position { entries.last.map(Position.init) ?? before }
+
+        func entry(_ index: LogIndex) -> Entry? {
+            guard index > before.index, index <= last.index else { return nil }
+            return entries[index - before.index - 1]
+        }
+
+        /// The first entry that a process loads.
+        var windowStart: Int { base.index - before.index }
+
+        init(_ descriptor: GroupDescriptor) {
+            self.descriptor = descriptor
+            base = .origin(descriptor.configuration)
+        }
+    }
+
+    struct Position {
+        var index = LogIndex.zero
+        var term = Term.zero
+        var checksum: UInt64 = 0
+
+        init() {}
+        init(_ entry: Entry) { (index, term, checksum) = (entry.index, entry.term, entry.checksum) }
+        init(_ point: SnapshotPoint) { (index, term, checksum) = (point.index, point.term, point.checksum) }
+    }
+
+    /// The tables that checkpoints write.
+    struct Tables: Equatable {
+        var states: [[UInt8]: StoredState] = [:]
+        var sessions: [UInt64: SessionRow] = [:]
+        var keys: [KeyName: KeyRow] = [:]
+        var forgottenOpened: Int64 = .min
+        var keysForgottenThrough: LogIndex = .zero
+        var meta: [UInt8] = []
+        var term: Term = .zero
+        var checksum: UInt64 = 0
+    }
+
+    struct KeyName: Hashable {
+        var entity: [UInt8]
+        var key: [UInt8]
+    }
+
+    var identity: FileIdentity
+    var peers: [NodeID: KnownPeer] = [:]
+    var groups: [GroupID: Group] = [:]
+    var tombstones: [GroupID: Tombstone] = [:]
+
+    init(file: UniqueID) {
+        identity = FileIdentity(file: file, cluster: nil, node: nil, name: nil, starts: StartHistory())
+    }
+
+    /// The entry at `index`; nil if the disk has none.
+    func entry(_ group: GroupID, _ index: LogIndex) -> Entry? { groups[group]?.entry(index) }
+
+    /// Whether the disk holds the entry with this checksum, or a checkpoint that includes it.
+    func holds(_ group: GroupID, _ index: LogIndex, _ checksum: UInt64) -> Bool {
+        guard let group = groups[group] else { return false }
+        return index <= group.before.index || group.entry(index)?.checksum == checksum
+    }
+
+    /// Whether the disk shows that its node voted for `candidate` in this term, or has moved to a later one.
+    func holdsVote(_ group: GroupID, _ term: Term, _ candidate: NodeID?) -> Bool {
+        let (known, vote) =
+            groups[group].map { ($0.term, $0.vote) } ?? tombstones[group].map { ($0.term, $0.vote) } ?? (.zero, nil)
+        return known > term || (known == term && vote == candidate)
+    }
+
+    // MARK: Reading
+
+    private static let rebuildRecordsMax = 4
+
+    func load(_ id: GroupID, _ requests: [LoadRequest]) -> [LoadResult] {
+        requests.map { request in
+            let found: (state: StoredState?, isPart: Bool) = request.wantsState ? state(of: request, id) : (nil, false)
+            return LoadResult(
+                state: found.state,
+                key: request.key.flatMap { key in
+                    guard let tables = groups[id]?.tables,
+                        let row = tables.keys[KeyName(entity: request.entity, key: key)],
+                        row.reply.index > tables.keysForgottenThrough
+                    else { return nil }
+                    return row.reply
+                }, isPart: found.isPart)
+        }
+    }
+
+    /// See `JournalReader.states`.
+    func states(_ id: GroupID, at index: LogIndex, after entity: [UInt8]) -> StateDigests {
+        guard let group = groups[id] else { return StateDigests(index: .zero) }
+        var digests = StateDigests(index: group.base.index)
+        guard index == .zero || index == group.base.index else { return digests }
+        for (id, state) in group.tables.states.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
+        where entity.lexicographicallyPrecedes(id) {
+            _ = digests.add(EntityRow(entity: id, stored: state))
+        }
+        digests.isLast = true
+        return digests
+    }
+
+    /// Like `JournalReader.load`: for a state that must be rebuilt, returns its next events, a few at a time, if they
+    /// exist.
+    private func state(of request: LoadRequest, _ id: GroupID) -> (state: StoredState?, isPart: Bool) {
+        guard let group = groups[id], let stored = group.tables.states[request.entity] else { return (nil, false) }
+        guard request.isRemake, group.before.index == .zero else { return (stored, false) }
+        let last = stored.revision + UInt64(stored.unappliedCount)
+        let records = group.entries.lazy.compactMap { $0.type == .record ? try? EntryRecord(encoded: $0.payload) : nil }
+            .filter {
+                $0.entity == request.entity && $0.firstRevision <= last && $0.firstRevision > request.origin
+                    && $0.events.count > 2
+            }
+        let part = Array(records.prefix(Self.rebuildRecordsMax + 1))
+        return (
+            StoredState(
+                events: part.prefix(Self.rebuildRecordsMax).map { EventRun($0.events, of: $0.details?.version ?? 1) },
+                insteadOf: stored),
+            part.count > Self.rebuildRecordsMax
+        )
+    }
+
+    /// Entries for a follower far behind; nil if one of them is damaged.
+    func entries(
+        _ id: GroupID, from: LogIndex, through: LogIndex, countMax: Int, isVerified: Bool
+    ) -> (entries: [Entry], previousTerm: Term)? {
+        guard let group = groups[id], from > group.before.index, from <= group.last.index else { return ([], .zero) }
+        let first = from - group.before.index - 1
+        let end = min(group.entries.count, through - group.before.index, first + countMax)
+        guard end > first else { return ([], .zero) }
+        // The previous entry is checked, too, as its term is needed.
+        if isVerified, !group.isSound(max(0, first - 1)..<end) { return nil }
+        return (Array(group.entries[first..<end]), first == 0 ? group.before.term : group.entries[first - 1].term)
+    }
+
+    /// The newest complete checkpoint in its encoded form; nil if there is none.
+    func checkpoint(_ id: GroupID) -> (point: SnapshotPoint, bytes: [UInt8])? {
+        guard let group = groups[id], group.base.index > .zero else { return nil }
+        return (group.base, group.tables.checkpoint(at: group.base.index).encoded())
+    }
+
+    // MARK: Opening
+
+    /// Whether all checksums are valid, as `journal verify` would report.
+    var isSound: Bool {
+        groups.values.allSatisfy { $0.isSound(0..<$0.entries.count) }
+    }
+
+    /// What a start recovers; nil if the journal is damaged and the start refused.
+    func recovered(isVerified: Bool) -> [RecoveredGroup]? {
+        var recovered: [RecoveredGroup] = []
+        for id in groups.keys.sorted() {
+            let group = groups[id]!
+            let start = group.windowStart
+            if isVerified, !group.isSound(start..<group.entries.count) { return nil }
+            let log = RestoredLog(
+                term: group.term, vote: group.vote, base: group.base, entries: Array(group.entries.dropFirst(start)),
+                commit: group.commit, firstAvailable: group.before.index.next, promised: group.promised)
+            let tables = group.tables
+            let shard = RestoredShard(
+                index: group.base.index, term: tables.term, checksum: tables.checksum,
+                sessions: tables.sessions.keys.sorted().map { tables.sessions[$0]! },
+                forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
+                meta: tables.meta)
+            recovered.append(
+                RecoveredGroup(
+                    descriptor: group.descriptor, log: log, shard: shard,
+                    directoryState: id == .directory ? tables.states[Array("directory".utf8)]?.state : nil))
+        }
+        return recovered
+    }
+
+    // MARK: Writing
+
+    /// Performs a batch.
+    /// - Returns: the error that a real journal would report; nil for none.
+    mutating func perform(_ batch: WriteBatch) -> String? { perform(batch.operations[...]) }
+
+    mutating func perform(_ operations: ArraySlice<WriteBatch.Operation>) -> String? {
+        for operation in operations {
+            if let problem = perform(operation) { return problem }
+        }
+        return nil
+    }
+
+    private mutating func perform(_ operation: WriteBatch.Operation) -> String? {
+        switch operation {
+        case .adoptCluster(let cluster, let node, let name):
+            guard identity.cluster == nil else { return "a file changes its cluster" }
+            identity.cluster = cluster
+            identity.node = node
+            identity.name = name
+        case .meet(let peer): peers[peer.node] = peer
+        case .createGroup(let descriptor):
+            guard groups[descriptor.group] == nil else { return "group \(descriptor.group) is there already" }
+            var group = Group(descriptor)
+            if let tombstone = tombstones.removeValue(forKey: descriptor.group) {
+                (group.term, group.vote, group.promised) = (tombstone.term, tombstone.vote, tombstone.promised)
+            }
+            groups[descriptor.group] = group
+        case .retireGroup(let id):
+            guard let group = groups.removeValue(forKey: id) else { return "group \(id) is retired and was never here" }
+            tombstones[id] = Tombstone(group: id, term: group.term, vote: group.vote, promised: group.farthest)
+        case .hardState(let id, let term, let vote): return setHardState(id, term, vote)
+        case .truncate(let id, let from): return truncate(id, from)
+        case .append(let id, let entries): return append(id, entries)
+        case .commit(let id, let index):
+            guard let group = groups[id] else { return "group \(id) is not here" }
+            groups[id]!.commit = max(group.commit, index)
+        case .checkpoint(let id, let point, let state): return checkpoint(id, point, state)
+        case .stage(let id, let part): return stage(id, part)
+        case .installSnapshot(let id, let point, let state): return install(id, point, state)
+        case .trim(let id, let before): return trim(id, before)
+        }
+        return nil
+    }
+
+    private mutating func setHardState(_ id: GroupID, _ term: Term, _ vote: NodeID?) -> String? {
+        guard let group = groups[id] else { return "group \(id) is not here" }
+        guard term >= group.term else { return "the term of group \(id) goes back from \(group.term) to \(term)" }
+        if term == group.term, let old = group.vote, vote != old {
+            return
+                "group \(id) votes for \(vote.map(\.description) ?? "nobody") in term \(term), after it voted for \(old)"
+        }
+        groups[id]!.term = term
+        groups[id]!.vote = vote
+        return nil
+    }
+
+    private mutating func truncate(_ id: GroupID, _ from: LogIndex) -> String? {
+        guard let group = groups[id] else { return "group \(id) is not here" }
+        guard from > group.commit else { return "group \(id) loses the committed entry \(from)" }
+        guard from > group.before.index, from <= group.last.index else {
+            return "group \(id) is cut at \(from) and ends at \(group.last.index)"
+        }
+        groups[id]!.entries.removeLast(group.last.index - from + 1)
+        return nil
+    }
+
+    private mutating func append(_ id: GroupID, _ entries: [Entry]) -> String? {
+        guard groups[id] != nil else { return "group \(id) is not here" }
+        for entry in entries {
+            let last = groups[id]!.last
+            guard entry.index == last.index.next else {
+                return "entry \(entry.index) of group \(id) comes after \(last.index)"
+            }
+            guard entry.follows(last.checksum) else {
+                return "entry \(entry.index) of group \(id) breaks the chain of checksums"
+            }
+            groups[id]!.entries.append(entry)
+        }
+        return nil
+    }
+
+    // MARK: Checkpoints
+
+    private mutating func checkpoint(_ id: GroupID, _ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
+        guard let group = groups[id] else { return "group \(id) is not here" }
+        guard point.index <= group.last.index else {
+            return "group \(id) has a checkpoint at \(point.index) beyond its log, which ends at \(group.last.index)"
+        }
+        groups[id]!.base = point
+        groups[id]!.commit = max(group.commit, point.index)
+        groups[id]!.tables.take(state)
+        for scrub in state.scrubs { groups[id]!.scrub(scrub) }
+        return nil
+    }
+
+    private mutating func install(_ id: GroupID, _ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
+        guard let group = groups[id] else { return "group \(id) is not here" }
+        guard point.index > group.base.index, point.index >= group.commit else {
+            groups[id]!.staged = nil
+            return nil
+        }
+        groups[id]!.entries = []
+        groups[id]!.before = Position(point)
+        groups[id]!.base = point
+        groups[id]!.commit = point.index
+        groups[id]!.tables = group.staged ?? Tables()
+        groups[id]!.tables.take(state)
+        groups[id]!.staged = nil
+        return nil
+    }
+
+    /// Removes checkpoints that the last process had not installed.
+    mutating func forgetParts() {
+        for id in groups.keys { groups[id]!.staged = nil }
+    }
+
+    private mutating func stage(_ id: GroupID, _ part: ShardCheckpoint?) -> String? {
+        guard groups[id] != nil else { return "group \(id) is not here" }
+        guard let part else {
+            groups[id]!.staged = nil
+            return nil
+        }
+        if groups[id]!.staged == nil { groups[id]!.staged = Tables() }
+        groups[id]!.staged!.take(part)
+        return nil
+    }
+
+    private mutating func trim(_ id: GroupID, _ before: LogIndex) -> String? {
+        guard let group = groups[id] else { return "group \(id) is not here" }
+        guard before <= group.base.index.next else {
+            return "group \(id) is trimmed before \(before), beyond its checkpoint at \(group.base.index)"
+        }
+        guard before > group.before.index.next, let last = group.entry(before.previous) else { return nil }
+        groups[id]!.entries.removeFirst(before - group.before.index - 1)
+        groups[id]!.before = Position(last)
+        return nil
+    }
+}
+
+extension SimulatedDisk.Group {
+    /// Whether these entries' checksums are valid.
+    func isSound(_ range: Range<Int>) -> Bool {
+        range.allSatisfy { entries[$0].follows($0 == 0 ? before.checksum : entries[$0 - 1].checksum) }
+    }
+}
+
+extension SimulatedDisk.Tables {
+    mutating func take(_ checkpoint: ShardCheckpoint) {
+        for row in checkpoint.entities { states[row.entity] = row.stored() }
+        for session in checkpoint.sessions { sessions[session.client] = session }
+        for client in checkpoint.sessionsRemoved { sessions[client] = nil }
+        for key in checkpoint.keys { keys[SimulatedDisk.KeyName(entity: key.entity, key: key.key)] = key }
+        if checkpoint.keysForgottenThrough > keysForgottenThrough {
+            keys = keys.filter { $0.value.reply.index > checkpoint.keysForgottenThrough }
+        }
+        forgottenOpened = checkpoint.forgottenOpened
+        keysForgottenThrough = checkpoint.keysForgottenThrough
+        meta = checkpoint.meta
+        term = checkpoint.term
+        checksum = checkpoint.checksum
+    }
+
+    /// The complete state as a checkpoint.
+    func checkpoint(at index: LogIndex) -> ShardCheckpoint {
+        var checkpoint = ShardCheckpoint(
+            index: index, term: term, checksum: checksum, forgottenOpened: forgottenOpened,
+            keysForgottenThrough: keysForgottenThrough, meta: meta)
+        let entities = states.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        checkpoint.entities = entities.map { EntityRow(entity: $0.key, stored: $0.value) }
+        checkpoint.sessions = sessions.keys.sorted().map { sessions[$0]! }
+        checkpoint.keys = keys.values.sorted { ($0.reply.index, $0.reply.term) < ($1.reply.index, $1.reply.term) }
+        return checkpoint
+    }
+}
