@@ -1,10 +1,11 @@
 internal import Foundation
-internal import HoldfastDirectory
-internal import HoldfastEngine
+package import HoldfastDirectory
+package import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJournal
 public import HoldfastNode
-internal import HoldfastPrimitives
+package import HoldfastPrimitives
+internal import Logging
 
 /// Replaces a node whose folder is damaged or an old copy; `holdfast node repair` for programs.
 ///
@@ -102,5 +103,218 @@ public struct NodeReplacement: Hashable, Sendable {
     /// `20260301T120000Z`
     private static func stamp() -> String {
         ISO8601DateFormatter().string(from: Date()).filter { $0 != "-" && $0 != ":" }
+    }
+}
+
+/// Finds the member to replace, and checks whether that is possible. Changes nothing.
+enum MemberLookup {
+    /// How long a node that was just stopped may still appear to be reachable.
+    private static let patience = Duration.seconds(15)
+
+    /// - Parameters:
+    ///   - identity: the journal's, if it can be read.
+    ///   - name: the node's number or name, if the journal cannot be read.
+    static func find(_ identity: FileIdentity?, named name: String?, by configuration: NodeConfiguration) async throws
+        -> Member
+    {
+        let data = configuration.dataDirectory
+        let cluster: Cluster
+        do {
+            cluster = try await Cluster.connect(
+                to: configuration.seeds, timeout: .seconds(10), tls: configuration.tls, logger: configuration.logger)
+        } catch {
+            throw OperationFailure(
+                .unavailable, "no-healthy-peer",
+                "no healthy peer answers: \(error.message) \(data) was left as it is. Without any peer, restore a backup: "
+                    + "holdfast journal restore --from BACKUP --data NEW-FOLDER")
+        }
+        do {
+            let address = configuration.advertisedAddress ?? configuration.listenAddress
+            let member = try await find(identity, named: name, address: address, in: data, cluster)
+            await cluster.close()
+            return member
+        } catch {
+            await cluster.close()
+            throw error
+        }
+    }
+
+    private static func find(
+        _ identity: FileIdentity?, named name: String?, address: String, in data: String, _ cluster: Cluster
+    ) async throws -> Member {
+        let map = try await cluster.clusterMap()
+        if let own = identity?.cluster, own != map.cluster {
+            throw OperationFailure(
+                .refused, "other-cluster",
+                "\(data) belongs to cluster \(own), and the seeds are nodes of another one, \(map.cluster). Nothing was changed."
+            )
+        }
+        let member = try member(identity, named: name, address: address, in: data, map)
+        try await check(member, in: data, cluster)
+        return member
+    }
+
+    private static func member(
+        _ identity: FileIdentity?, named name: String?, address: String, in data: String, _ map: ClusterMap
+    ) throws(OperationFailure) -> Member {
+        if let name { return try map.node(name) }
+        if let node = identity?.node, let found = map.members.first(where: { $0.id == node }) { return found }
+        if let identity, identity.node == nil {
+            throw .usage(
+                "\(data) has not joined a cluster: there is nothing to repair. Start a node on it, or on an empty folder."
+            )
+        }
+        let here = map.members.filter {
+            $0.status != .removed && $0.address.description == address
+        }
+        if here.count == 1 { return here[0] }
+        throw .usage(
+            "\(data) cannot say any more which node it was: give --replaces and its number; `holdfast cluster members` lists them. "
+                + "Nothing was changed.")
+    }
+
+    /// Refuses if a shard would lose its majority, or if the node runs.
+    private static func check(_ member: Member, in data: String, _ cluster: Cluster) async throws {
+        let clock = ContinuousClock()
+        let end = clock.now + patience
+        var status = try await status(of: cluster)
+        while member.status != .removed, status.members.contains(where: { $0.node == member.id && $0.isReachable }) {
+            // Asks the node itself, as the others may not have noticed its end yet.
+            let isRunning = (try? await cluster.standing(of: .directory, on: member.id, timeout: .seconds(1))) != nil
+            guard !isRunning, clock.now < end else {
+                throw OperationFailure(
+                    .refused, "running",
+                    "node \(member.id) runs at \(member.address): \(data) is a copy of a folder in use, and nothing of it is missed. Nothing "
+                        + "was changed. To add a node, start one on an empty folder.")
+            }
+            try await clock.sleep(for: .milliseconds(200))
+            status = try await self.status(of: cluster)
+        }
+        let reachable = Set(
+            status.members.filter { $0.isReachable && $0.node != member.id && $0.status != .removed }.map(\.node))
+        let lost = status.shards.filter { shard in
+            shard.voters.contains(member.id)
+                && shard.voters.count(where: { reachable.contains($0) }) <= shard.voters.count / 2
+        }
+        guard lost.isEmpty else {
+            let list = lost.prefix(5).map(\.shard).joined(separator: ", ") + (lost.count > 5 ? " …" : "")
+            throw OperationFailure(
+                .unavailable, "no-majority",
+                "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace it. \(data) was left as it is. "
+                    + "Start the other nodes first; if they are lost as well, make a new cluster of what is left: holdfast journal backup, "
+                    + "then holdfast journal restore.")
+        }
+    }
+
+    private static func status(of cluster: Cluster) async throws -> ClusterStatus {
+        do {
+            return try await cluster.status(timeout: .seconds(10))
+        } catch {
+            throw OperationFailure(
+                .unavailable, "no-healthy-peer",
+                "the peers answer, but have no coordinator: a majority of the directory's voters must be up. Nothing was changed. "
+                    + "(\((error as Failure).message))")
+        }
+    }
+}
+
+/// Keeps a node's files under another name while a new node replaces it.
+///
+/// The whole folder is renamed if possible. Otherwise (for a mount point, the working folder, or a parent without write
+/// permission) the files are moved to a folder within it.
+struct SetAside {
+    /// The node's folder.
+    let folder: String
+    /// Where its files are now.
+    let place: String
+    private let isWithin: Bool
+
+    /// - Throws: with everything as it was.
+    init(_ folder: JournalFolder, stamp: String) throws {
+        self.folder = folder.path
+        let beside = "\(folder.path).set-aside-\(stamp)"
+        do throws(JournalError) {
+            try folder.move(to: beside)
+            (place, isWithin) = (beside, false)
+        } catch {
+            let within = "\(folder.path)/set-aside-\(stamp)"
+            guard mkdir(within, 0o700) == 0 else { throw error }
+            (place, isWithin) = (within, true)
+            do {
+                try Self.move(Self.names(in: folder.path), from: folder.path, to: within)
+            } catch {
+                try? putBackFiles()
+                throw error
+            }
+        }
+    }
+
+    /// Restores the old folder, unless the new one already belongs to a node.
+    func putBack() throws {
+        if FileManager.default.fileExists(atPath: folder + "/journal.db") {
+            let new = try JournalFolder(locking: folder)
+            guard new.identity()?.cluster == nil else { return }
+        }
+        if isWithin { return try putBackFiles() }
+        if FileManager.default.fileExists(atPath: folder) { try FileManager.default.removeItem(atPath: folder) }
+        try DurableFile.rename(place, to: folder)
+    }
+
+    private func putBackFiles() throws {
+        let old = Self.names(in: place)
+        if old.contains(Self.journal) { for name in Self.names(in: folder) { unlink("\(folder)/\(name)") } }
+        try Self.move(old.reversed(), from: place, to: folder)
+        rmdir(place)
+    }
+
+    private static let journal = "journal.db"
+
+    /// The journal's file comes first. A write-ahead log without it is refused, but the file without its write-ahead
+    /// log would look like an older, valid journal.
+    private static func names(in folder: String) -> [String] {
+        let content = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+        return content.filter { $0 == journal }
+            + content.filter { $0.hasPrefix(journal + "-") || $0 == "lock" || $0 == "deciding" }.sorted()
+    }
+
+    private static func move(_ names: [String], from old: String, to new: String) throws(OperationFailure) {
+        for name in names {
+            guard Foundation.rename("\(old)/\(name)", "\(new)/\(name)") == 0 else {
+                throw DurableFile.failed("\(new)/\(name)")
+            }
+            if name == journal {
+                try DurableFile.flushFolder(new)
+                try DurableFile.flushFolder(old)
+            }
+        }
+        try DurableFile.flushFolder(new)
+        try DurableFile.flushFolder(old)
+    }
+}
+
+/// Finds nodes and shards by what an operator typed.
+extension ClusterMap {
+    /// A node by its number or its name.
+    package func node(_ text: String) throws(OperationFailure) -> Member {
+        let number = UInt32(text).map(NodeID.init(_:))
+        if let found = members.first(where: { $0.id == number }) { return found }
+        if let found = members.first(where: { $0.name == text && $0.status != .removed }) { return found }
+        throw .noSuchThing("there is no node “\(text)” in this cluster; `holdfast cluster members` lists them")
+    }
+
+    /// A shard by its name: `counter/7`.
+    package func group(_ text: String) throws(OperationFailure) -> GroupID {
+        guard let shard = ShardID(text) else {
+            throw .usage("“\(text)” is not a shard: one is written KIND/NUMBER, as in counter/7")
+        }
+        guard let kind = kinds.first(where: { $0.name == shard.kind }) else {
+            throw .noSuchThing(
+                "the cluster has no entity kind “\(shard.kind)”; `holdfast cluster shards` lists the shards")
+        }
+        guard shard.number < kind.shards else {
+            throw .noSuchThing(
+                "\(shard.kind) has \(kind.shards) shards, \(shard.kind)/0 to \(shard.kind)/\(kind.shards - 1)")
+        }
+        return GroupID(kind.firstGroup.rawValue + UInt32(shard.number))
     }
 }

@@ -138,3 +138,8 @@ package struct Program: Sendable {
 
 /// A program's own command. It is parsed and run like the others, with the same error messages.
 package typealias ProgramCommand = AsyncParsableCommand
+
+/// The command line. Each subcommand has a file in the folder of its group.
+struct HoldfastCommand: AsyncParsableCommand {
+    static var configuration: CommandConfiguration { Program.current.configuration }
+}

@@ -1,6 +1,8 @@
 import ArgumentParser
+import Foundation
 import HoldfastCLI
 import HoldfastCertificates
+import HoldfastOperations
 
 struct CertificatesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -89,5 +91,128 @@ struct CertificatesClient: ParsableCommand {
     func run() throws {
         let folder = CertificateFolder(path: options.directory)
         try folder.issue(name, .client, days: days, replacing: options.replace).report(options.output)
+    }
+}
+
+/// A folder of certificates and keys, `NAME.pem` and `NAME.key`, including the CA's.
+struct CertificateFolder {
+    var path: String
+
+    private static let authority = "ca"
+    /// Certificates are valid from this long ago, for machines with slow clocks.
+    private static let skewSeconds = 3_600.0
+
+    struct Made: Encodable, Hashable {
+        var certificate: String
+        var key: String
+        var notValidAfter: String
+
+        func report(_ output: OutputOptions) {
+            if output.json {
+                StandardOutput.json(self)
+            } else {
+                StandardOutput.line("\(certificate), valid until \(notValidAfter); its key: \(key)")
+            }
+        }
+    }
+
+    func makeAuthority(name: String, days: Int, replacing isReplaced: Bool) throws(CommandFailure) -> Made {
+        try makeFolder()
+        return try FileLock.holding(path) { () throws(CommandFailure) in
+            try makeAuthorityAlone(name: name, days: days, replacing: isReplaced)
+        }
+    }
+
+    private func makeAuthorityAlone(name: String, days: Int, replacing isReplaced: Bool) throws(CommandFailure) -> Made
+    {
+        try checkAbsent(Self.authority, isReplaced)
+        let validity = try validity(days)
+        let issued: CertificateAuthority.Issued
+        do throws(CertificateError) {
+            issued = try CertificateAuthority.make(name: name, validity: validity)
+        } catch {
+            throw .usage(error.message)
+        }
+        return try write(Self.authority, issued, validity)
+    }
+
+    func issue(
+        _ name: String, _ use: CertificateAuthority.Use, days: Int, replacing isReplaced: Bool
+    ) throws(CommandFailure) -> Made {
+        guard !name.isEmpty, name != Self.authority, name.utf8.count <= 64, !name.contains("/"), !name.hasPrefix(".")
+        else {
+            throw .usage(
+                "“\(name)” cannot be the name of the files: 1 to 64 bytes, not “ca”, no slash, no dot at the beginning")
+        }
+        guard FileManager.default.fileExists(atPath: file(Self.authority, "pem")) else {
+            throw noAuthority(file(Self.authority, "pem"))
+        }
+        return try FileLock.holding(path) { () throws(CommandFailure) in
+            try issueAlone(name, use, days: days, replacing: isReplaced)
+        }
+    }
+
+    /// With a lock, as two commands could otherwise mix their keys and certificates.
+    private func issueAlone(
+        _ name: String, _ use: CertificateAuthority.Use, days: Int, replacing isReplaced: Bool
+    ) throws(CommandFailure) -> Made {
+        try checkAbsent(name, isReplaced)
+        let validity = try validity(days)
+        let certificate = try read(file(Self.authority, "pem"))
+        let key = try read(file(Self.authority, "key"))
+        let issued: CertificateAuthority.Issued
+        do throws(CertificateError) {
+            let authority = try CertificateAuthority(certificatePEM: certificate, keyPEM: key)
+            issued = try authority.issue(name: name, use: use, validity: validity)
+        } catch {
+            throw .usage("no certificate can be made with the CA in \(path): \(error.message)")
+        }
+        return try write(name, issued, validity)
+    }
+
+    // MARK: Files
+
+    private func file(_ name: String, _ kind: String) -> String { "\(path)/\(name).\(kind)" }
+
+    private func validity(_ days: Int) throws(CommandFailure) -> ClosedRange<Date> {
+        guard (1...36_500).contains(days) else { throw .usage("--days is \(days); it must be from 1 to 36500") }
+        let now = Date()
+        return now.addingTimeInterval(-Self.skewSeconds)...now.addingTimeInterval(Double(days) * 86_400)
+    }
+
+    private func checkAbsent(_ name: String, _ isReplaced: Bool) throws(CommandFailure) {
+        for file in [file(name, "pem"), file(name, "key")]
+        where !isReplaced && FileManager.default.fileExists(atPath: file) {
+            throw .usage("\(file) is there already; --replace makes a new one in its place")
+        }
+    }
+
+    private func read(_ file: String) throws(CommandFailure) -> String {
+        guard let bytes = FileManager.default.contents(atPath: file) else {
+            throw noAuthority(file)
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    private func noAuthority(_ file: String) -> CommandFailure {
+        .noSuchThing("\(file) cannot be read; `\(Program.current.name) certificates ca --directory \(path)` makes a CA")
+    }
+
+    private func makeFolder() throws(CommandFailure) {
+        try DurableFile.makeFolder(path, otherwise: "Name another one with --directory.")
+    }
+
+    private func write(
+        _ name: String, _ issued: CertificateAuthority.Issued, _ validity: ClosedRange<Date>
+    ) throws(CommandFailure) -> Made {
+        // The key first: a node that reads the files in between finds a key that does not match, and keeps the old
+        // pair.
+        for (kind, text, mode) in [("key", issued.keyPEM, mode_t(0o600)), ("pem", issued.certificatePEM, 0o644)] {
+            DurableFile.deleteStaleDrafts(of: file(name, kind))
+            try DurableFile.replace(Array(text.utf8), at: file(name, kind), mode: mode)
+        }
+        return Made(
+            certificate: file(name, "pem"), key: file(name, "key"),
+            notValidAfter: validity.upperBound.formatted(.iso8601))
     }
 }

@@ -1,5 +1,7 @@
 import ArgumentParser
 import Foundation
+import HoldfastGateway
+import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
 
@@ -82,5 +84,214 @@ struct DoctorCommand: AsyncParsableCommand {
             }
             return [.problem(.cluster, reason, nil)]
         }
+    }
+}
+
+/// The result of one check of `doctor`.
+struct Finding: Encodable, Hashable {
+    enum Check: String, Encodable, CaseIterable {
+        case sqlite
+        case openFiles = "open-files"
+        case configuration, certificates, folder, journal
+        case fileSystem = "file-system"
+        case space, flushes, cluster, members, shards, clocks, disks, versions, kinds, outbox, timers, effects
+    }
+
+    var check: Check
+    /// Whether nothing has to be done.
+    var well: Bool
+    var message: String
+    /// What to do, in whole sentences; nil if the error's message says it. If all is well, useful information.
+    var advice: String?
+
+    static func well(_ check: Check, _ message: String, _ advice: String? = nil) -> Finding {
+        Finding(check: check, well: true, message: message, advice: advice)
+    }
+
+    static func problem(_ check: Check, _ message: String, _ advice: String?) -> Finding {
+        Finding(check: check, well: false, message: message, advice: advice)
+    }
+
+    private static let nameWidth = Check.allCases.map(\.rawValue.count).max() ?? 0
+
+    /// `problem  file-system    data/1 is on tmpfs, which … Put the folder on a disk.`
+    func line(hasColor: Bool) -> String {
+        let (word, style): (String, TextStyle) =
+            !well ? ("problem", .red) : advice != nil ? ("note", .yellow) : ("ok", .green)
+        func padded(_ text: String, _ width: Int) -> String {
+            String(repeating: " ", count: max(0, width - text.count) + 2)
+        }
+        return (hasColor ? style.applied(to: word) : word) + padded(word, 7) + check.rawValue
+            + padded(check.rawValue, Self.nameWidth)
+            + Printable.text(message + (advice.map { (message.hasSuffix(".") ? " " : ". ") + $0 } ?? ""))
+    }
+
+    /// `a`, `a and b`, `a, b and 7 more`.
+    static func list(_ items: [String], shown: Int = 3) -> String {
+        var items = items
+        if items.count > shown + 1 { items.replaceSubrange(shown..., with: ["\(items.count - shown) more"]) }
+        guard let last = items.popLast() else { return "" }
+        return items.isEmpty ? last : items.joined(separator: ", ") + " and " + last
+    }
+}
+
+/// Limits of this machine that concern every node.
+struct MachineReading {
+    /// The version of SQLite that this program uses.
+    var sqlite: String
+    /// How many files a process may have open; a connection is one.
+    var openFiles: UInt64
+
+    static func take() -> MachineReading {
+        var limit = rlimit()
+        #if canImport(Glibc)
+            let result = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+        #else
+            let result = getrlimit(RLIMIT_NOFILE, &limit)
+        #endif
+        return MachineReading(sqlite: JournalFile.sqliteVersion, openFiles: result == 0 ? UInt64(limit.rlim_cur) : .max)
+    }
+
+    var findings: [Finding] { [sqliteFinding, openFilesFinding] }
+
+    // MARK: SQLite
+
+    private var sqliteFinding: Finding {
+        guard Self.hasWALResetBug(sqlite) else {
+            return .well(.sqlite, "SQLite \(sqlite) has no known fault that concerns a journal")
+        }
+        return .well(
+            .sqlite, "SQLite \(sqlite) has the WAL-reset bug (https://sqlite.org/wal.html#walresetbug)",
+            "Nodes are safe from it, as each writes its journal through one connection; let no other program write to it."
+        )
+    }
+
+    /// Versions from 3.7.0 to 3.51.2, except 3.44.6 and 3.50.7.
+    static func hasWALResetBug(_ version: String) -> Bool {
+        let parts = version.split(separator: ".").map { Int($0) ?? 0 }
+        func isBefore(_ other: [Int]) -> Bool { parts.lexicographicallyPrecedes(other) }
+        let hasFix =
+            !isBefore([3, 51, 3]) || (!isBefore([3, 50, 7]) && isBefore([3, 51]))
+            || (!isBefore([3, 44, 6]) && isBefore([3, 45]))
+        return !isBefore([3, 7]) && !hasFix
+    }
+
+    // MARK: Open files
+
+    /// With fewer, a node has no room for its journal, its peers and a few clients.
+    private static let openFilesMin: UInt64 = 256
+    /// Enough for the largest number of clients, and the node's own files.
+    private static let openFilesEnough: UInt64 = 10_240
+
+    private var openFilesFinding: Finding {
+        let count = openFiles > 1 << 30 ? "any number of files" : "\(ProgressBar.grouped(Int64(openFiles))) files"
+        let message = "a process started here may have \(count) open"
+        let advice = "Raise it with `ulimit -n 65536`; a service has its own limit (LimitNOFILE under systemd)."
+        if openFiles < Self.openFilesMin {
+            return .problem(.openFiles, message + ", too few for a node: each connection takes one", advice)
+        }
+        if openFiles < Self.openFilesEnough {
+            return .well(.openFiles, message + "; each connection takes one, and others wait", advice)
+        }
+        return .well(.openFiles, message)
+    }
+}
+
+/// A node's configuration, read as by `node`.
+struct ConfigurationReading {
+    /// The node's folder, from the configuration or the option.
+    var data: String?
+    /// The node's certificates.
+    var tls: TLSFiles?
+    var findings: [Finding] = []
+
+    static func take(file: String?, data: String?, environment: [String: String]) async -> ConfigurationReading {
+        let named = environment["HOLDFAST_CONFIG"] ?? ""
+        let file = file ?? (named.isEmpty ? nil : named)
+        // An operator's environment may have variables with certificates for commands, which are not a node's.
+        let isNode = file != nil || !(environment[Setting.variable("data")] ?? "").isEmpty
+        var reading = ConfigurationReading(data: data)
+        guard isNode else { return reading }
+        do {
+            let options = data.map { ["data": $0] } ?? [:]
+            let resolved = try SettingSources(options: options, environment: environment, file: file).resolve()
+            reading.data = resolved.settings.data
+            reading.findings = resolved.strayVariables.map { stray in
+                .problem(
+                    .configuration, "the variable \(stray.variable) is no setting, and is ignored",
+                    "If \(stray.nearest) was meant, rename it.")
+            }
+            reading.tls = try await check(resolved.settings)
+            reading.findings.append(
+                .well(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
+        } catch {
+            let reason = Invocation.failure(from: error)?.message ?? "\(error)"
+            reading.findings.append(.problem(.configuration, "no node starts with these settings: \(reason)", nil))
+        }
+        return reading
+    }
+
+    /// - Throws: the errors of a start before it uses the folder or a port.
+    private static func check(_ settings: NodeSettings) async throws -> TLSFiles? {
+        var settings = settings
+        // The command line of `node` may set it.
+        settings.data = settings.data ?? "data"
+        try settings.check()
+        let configuration = try settings.configuration(logger: .silent)
+        try await configuration.check()
+        if let gateway = settings.gatewayConfiguration(beside: configuration) {
+            _ = try GatewayEntrance(unreserved: gateway)
+        }
+        return configuration.tls
+    }
+}
+
+/// A certificate, and the time of the check.
+struct CertificateReading {
+    var term: CertificateTerm
+    /// Seconds since 1970.
+    var now: Int64
+
+    /// The certificates of a configuration or of this command's options. Errors in them are reported elsewhere.
+    static func take(_ files: [TLSFiles?]) async -> [CertificateReading] {
+        var readings: [CertificateReading] = []
+        let now = Int64(Date().timeIntervalSince1970)
+        for files in files.compactMap({ $0 }) {
+            for term in (try? await files.terms()) ?? [] where !readings.contains(where: { $0.term == term }) {
+                readings.append(CertificateReading(term: term, now: now))
+            }
+        }
+        return readings
+    }
+
+    var findings: [Finding] {
+        let advice =
+            "Make another in its place (`holdfast certificates`, or your own CA); nodes take up a replaced file without a restart."
+        return switch term.standing(at: now) {
+        case .valid: [.well(.certificates, "\(term.file) is valid until \(Self.day(term.end))")]
+        case .endsSoon:
+            [
+                .problem(
+                    .certificates,
+                    "\(term.file) is valid until \(Self.day(term.end)) only; after that every connection with it is refused",
+                    advice)
+            ]
+        case .ended:
+            [
+                .problem(
+                    .certificates,
+                    "\(term.file) has expired on \(Self.day(term.end)); every connection with it is refused", advice)
+            ]
+        case .early:
+            [
+                .problem(
+                    .certificates, "\(term.file) is valid from \(Self.day(term.begin)) on, and not yet",
+                    "See whether this machine's clock is right; else make another one.")
+            ]
+        }
+    }
+
+    private static func day(_ time: Int64) -> String {
+        Date(timeIntervalSince1970: Double(time)).formatted(.iso8601.year().month().day())
     }
 }

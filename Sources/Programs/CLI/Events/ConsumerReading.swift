@@ -1,4 +1,6 @@
+import Foundation
 import HoldfastNode
+import Synchronization
 
 /// Reads a kind's events as a consumer, alone or with the other readers of a shared name.
 struct ConsumerReading {
@@ -73,4 +75,95 @@ struct ConsumerReading {
         (position, batches) = (place, nil)
         return true
     }
+}
+
+/// Acknowledges processed events once a second and at the end. After a crash, events processed since the last time come
+/// again.
+final class ConsumerProgress: Sendable {
+    private struct State {
+        var hold: (any ConsumerHold)?
+        var done: FeedPosition?
+        var acknowledged: FeedPosition?
+        var next = ContinuousClock.now
+    }
+
+    private let state = Mutex(State())
+    private static let interval = Duration.seconds(1)
+
+    func begin(_ hold: any ConsumerHold, at position: FeedPosition?) {
+        state.withLock { ($0.hold, $0.done, $0.acknowledged) = (hold, position, position) }
+    }
+
+    func done(through position: FeedPosition) { state.withLock { $0.done = position } }
+
+    func acknowledgeIfDue() async throws {
+        if state.withLock({ $0.next <= .now }) { try await acknowledge() }
+    }
+
+    /// Acknowledges everything that is processed.
+    func acknowledge() async throws {
+        let (hold, done) = state.withLock { ($0.hold, $0.done == $0.acknowledged ? nil : $0.done) }
+        guard let hold, let done else { return }
+        state.withLock { $0.next = .now + Self.interval }
+        try await hold.acknowledge(done)
+        state.withLock { $0.acknowledged = done }
+    }
+
+    /// Does the same and gives up this reader's shards.
+    func end() async throws {
+        try await acknowledge()
+        try await (state.withLock { $0.hold } as? ConsumerMembership)?.leave()
+    }
+}
+
+/// The program that reads standard output through a pipe, or through a socket, as Node.js starts programs.
+enum OutputReader {
+    enum Standing {
+        /// It has read everything that was written.
+        case hasTaken
+        case isBusy
+        /// It has ended or closed its input.
+        case isGone
+    }
+
+    private static let type: mode_t = {
+        var status = stat()
+        return fstat(STDOUT_FILENO, &status) == 0 ? status.st_mode & S_IFMT : 0
+    }()
+
+    static var isProgram: Bool { type == S_IFIFO || type == S_IFSOCK }
+
+    static var standing: Standing {
+        var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+        if poll(&output, 1, 0) > 0 { return .isGone }
+        #if os(Linux)
+            var unread: Int32 = 0
+            let question = type == S_IFIFO ? FIONREAD : TIOCOUTQ
+            return ioctl(STDOUT_FILENO, UInt(question), &unread) == 0 && unread > 0 ? .isBusy : .hasTaken
+        #else
+            // Only Linux reports unread bytes at the writing end.
+            return .hasTaken
+        #endif
+    }
+
+    /// Waits until the program has read everything that was written, or `isWanted` returns false.
+    static func wait(while isWanted: () -> Bool) async -> Standing {
+        let begun = ContinuousClock.now
+        // A fast program reads again sooner than a sleep would end.
+        for _ in 0..<200 {
+            let standing = standing
+            guard standing == .isBusy else { return standing }
+            sched_yield()
+        }
+        while isWanted() {
+            let standing = standing
+            guard standing == .isBusy else { return standing }
+            let pause = min(max((ContinuousClock.now - begun) / 16, .microseconds(100)), .milliseconds(50))
+            try? await Task.sleep(for: pause)
+        }
+        return .isBusy
+    }
+
+    /// Flushes standard output to disk if it is a file.
+    static func sync() { if type == S_IFREG { fsync(STDOUT_FILENO) } }
 }

@@ -1,4 +1,11 @@
 import ArgumentParser
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastJSON
+import HoldfastJournal
+import HoldfastNode
+import HoldfastPrimitives
 
 struct EventsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -18,4 +25,136 @@ struct EventsPlace: ParsableArguments {
 
     var kind: String { entity.kind }
     var id: String { entity.id }
+}
+
+struct EventsList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List an entity's events, oldest first.",
+        discussion:
+            "One event a line: when, which entity, its revision, and the event. Everything answered before is in the list."
+    )
+
+    @OptionGroup var place: EventsPlace
+
+    @Option(help: ArgumentHelp("Events at most.", valueName: "n"), transform: WholeNumber.option)
+    var limit: Int?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard limit ?? 1 >= 1 else { throw ValidationError("--limit is \(limit!); it must be at least 1.") }
+    }
+
+    func run() async throws {
+        try await cluster.withCluster { cluster in
+            var reading = EventReading(place)
+            var left = limit ?? .max
+            while left > 0 {
+                let (events, isLast) = try await reading.next(
+                    of: cluster, limit: min(left, Int(EntityHistory.limitMax)), timeout: self.cluster.limit)
+                output.show(events, kind: place.kind, id: place.id)
+                left -= events.count
+                if isLast { break }
+            }
+        }
+    }
+}
+
+/// Reads one entity's events in pages.
+struct EventReading {
+    let kind: String
+    let entity: [UInt8]
+    /// The revision of the last event that was read.
+    private(set) var after: UInt64
+    private var from = LogIndex.zero
+    private var isFirst = true
+
+    init(_ place: EventsPlace) { self.init(kind: place.kind, id: place.id, after: place.after) }
+
+    init(kind: String, id: String, after: UInt64) {
+        self.kind = kind
+        entity = Array(id.utf8)
+        self.after = after
+    }
+
+    /// The next events; empty if there are none yet. `isLast` means that there were no more.
+    mutating func next(
+        of cluster: some ClusterAccess, limit: Int = Int(EntityHistory.limitMax), timeout: Duration
+    ) async throws -> (events: [EntityEvent], isLast: Bool) {
+        let history = EntityHistory(
+            kind: kind, entity: entity, after: after, from: from, limit: UInt32(clamping: limit),
+            consistency: .linearizable)
+        switch await cluster.perform(.history(history), timeout: timeout) {
+        case .document(let body):
+            let page = try JSON.decode(EventPage.self, from: body)
+            if isFirst, page.events.isEmpty, after > 0 {
+                try await cluster.checkRevision(after, of: kind, entity, timeout: timeout)
+            }
+            isFirst = false
+            if let last = page.events.last { after = last.revision }
+            if page.isLast { from = page.through.next }
+            return (page.events, page.isLast)
+        case .failed(let failure): throw failure.failure
+        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
+        }
+    }
+}
+
+extension OutputOptions {
+    /// - Parameter types: names of events; empty: all.
+    func show(_ events: [EntityEvent], kind: String, id: String, types: [String] = []) {
+        for var event in events.flatMap(EventDocument.documents) {
+            guard types.isEmpty || event.type.map(types.contains) ?? false else { continue }
+            (event.kind, event.entity) = (kind, id)
+            show(event)
+        }
+    }
+}
+
+extension EventDocument {
+    init(_ event: ListedEvent) {
+        // Shows data that is not JSON as text.
+        let data =
+            (try? JSONText(Array(event.data.utf8)))
+            ?? JSONText(checked: Array(JSONValue.string(event.data).description.utf8))
+        self.init(
+            revision: event.revision, type: event.type, data: data, index: event.index.rawValue,
+            term: event.term.rawValue,
+            requestID: event.requestID, recordedAt: event.recordedAt)
+        position = event.position
+        shard = event.shard
+        kind = event.kind
+        entity = event.entity
+    }
+
+    /// The event as a line for people.
+    var text: String {
+        let name = shard == "directory" ? "directory" : "\(kind ?? "")/\(entity ?? "")"
+        // Escapes line breaks and control characters in the entity's id.
+        return Printable.text("\(recordedAt)  \(name)  \(revision)  \(type ?? "") \(data)")
+    }
+}
+
+extension OutputOptions {
+    func show(_ event: EventDocument) {
+        if json { StandardOutput.json(event) } else { StandardOutput.line(event.text) }
+    }
+}
+
+extension OutputOptions {
+    /// One line per event; with `--json`, the last one includes the position after it.
+    func lines(_ batch: FeedBatch, kind: String) -> [String] {
+        batch.events.enumerated().map { offset, item in
+            var event = FeedEventDocument(item, kind: kind)
+            guard !json else {
+                if offset == batch.events.count - 1 { event.position = "\(batch.position)" }
+                return String(decoding: event.json, as: UTF8.self)
+            }
+            return Printable.text(
+                "\(event.recordedAt)  \(kind)/\(event.id ?? "")  \(event.revision)  \(event.type ?? "") \(event.dataText)"
+            )
+        }
+    }
 }

@@ -1,9 +1,10 @@
 import ArgumentParser
+import Foundation
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
-import HoldfastOperations
+package import HoldfastOperations
 import HoldfastPrimitives
 
 /// A run of the program: parses the arguments, runs the command, and reports its result.
@@ -81,5 +82,140 @@ struct Invocation {
         var body = JSONObject([("code", .string(failure.code)), ("message", .string(failure.message))])
         body["requestID"] = failure.requestID.map(JSONValue.string)
         return JSONValue.object(JSONObject([("error", .object(body))])).description
+    }
+}
+
+/// The program's exit codes.
+package typealias CommandExit = OperationFailure.Kind
+
+extension CommandExit {
+    func exit() -> Never {
+        StandardError.finish()
+        Foundation.exit(rawValue)
+    }
+}
+
+/// Why a command failed.
+package typealias CommandFailure = OperationFailure
+
+extension CommandFailure {
+    var exit: CommandExit { kind }
+
+    /// The command may have taken effect.
+    init(unknown failure: Failure, requestID: String) {
+        self.init(.outcomeUnknown, "outcome-unknown", failure.message, requestID: requestID)
+    }
+
+    init<Refusal>(_ error: CommandError<Refusal>, requestID: String) {
+        switch error {
+        case .refused(let refusal): self.init(.refused, "refused", "\(refusal)", requestID: requestID)
+        case .notCommitted(let failure): self.init(failure, requestID: requestID)
+        case .outcomeUnknown(let failure): self.init(unknown: failure, requestID: requestID)
+        }
+    }
+}
+
+/// The arguments and variables as bytes. The standard library replaces invalid UTF-8, which could make two names equal.
+enum RawText {
+    /// Why the arguments or variables are unusable; nil if they are valid.
+    static func refusal() -> CommandFailure? {
+        for position in 1..<max(1, Int(CommandLine.argc)) {
+            guard let argument = CommandLine.unsafeArgv[position], !isUTF8(argument) else { continue }
+            return .usage(
+                "argument \(position), “\(shown(argument))”, has bytes that are not UTF-8; ids, names and paths are UTF-8. Nothing was done."
+            )
+        }
+        let found = ProcessInfo.processInfo.environment.keys.filter { $0.hasPrefix(Setting.variablePrefix) }
+        for variable in Set(Setting.variables + found).sorted() {
+            guard let value = getenv(variable), !isUTF8(value) else { continue }
+            return .usage(
+                "the variable \(variable), “\(shown(value))”, has bytes that are not UTF-8. Nothing was done.")
+        }
+        return nil
+    }
+
+    private static func bytes(_ text: UnsafePointer<CChar>) -> [UInt8] {
+        UnsafeRawBufferPointer(start: text, count: strlen(text)).map { $0 }
+    }
+
+    static func isUTF8(_ text: UnsafePointer<CChar>) -> Bool { String(validating: bytes(text), as: UTF8.self) != nil }
+
+    /// Shows other bytes than ASCII as `\\xe9`.
+    private static func shown(_ text: UnsafePointer<CChar>) -> String {
+        bytes(text).map { (0x20..<0x7F).contains($0) ? String(UnicodeScalar($0)) : "\\x" + String($0, radix: 16) }
+            .joined()
+    }
+}
+
+/// An unknown word in place of a command.
+struct UnknownCommand: Hashable {
+    var word: String
+    /// The group of commands: `holdfast counter`.
+    var group: String
+    var commands: [String]
+
+    /// Follows the arguments through the groups of commands; nil if they lead to a command or an option.
+    static func find(_ arguments: [String], below root: CommandConfiguration) -> UnknownCommand? {
+        var configuration = root
+        var path = [name(of: root)]
+        for word in arguments {
+            let below = configuration.subcommands.map { $0.configuration }
+            if below.isEmpty || word.hasPrefix("-") || word == "help" { return nil }
+            guard let next = below.first(where: { name(of: $0) == word || $0.aliases.contains(word) }) else {
+                return UnknownCommand(
+                    word: word, group: path.joined(separator: " "),
+                    commands: below.filter { $0.shouldDisplay }.map { name(of: $0) })
+            }
+            configuration = next
+            path.append(word)
+        }
+        return nil
+    }
+
+    /// Every command of ours sets its name.
+    private static func name(of configuration: CommandConfiguration) -> String { configuration.commandName ?? "" }
+
+    /// Whether `holdfast` has it, but not this program.
+    private var isOfHoldfast: Bool {
+        // `certificates` is only in the binary `holdfast`.
+        !group.contains(" ")
+            && (word == "certificates"
+                || Program.builtIn.configuration.subcommands.contains { Self.name(of: $0.configuration) == word })
+    }
+
+    var message: String {
+        if isOfHoldfast {
+            return
+                "“\(word)” is a command of holdfast itself: `swift run holdfast \(word)` builds and runs it in a package that uses Holdfast."
+        }
+        let guess = NearestName.of(word, among: commands).map { ": did you mean \($0)?" } ?? "."
+        let list = "There \(commands.count == 1 ? "is" : "are") \(commands.joined(separator: ", "))."
+        return "“\(word)” is no command of \(group)\(guess) \(list) `\(group) --help` says what they do."
+    }
+}
+
+/// Suggests a correction for a misspelt name.
+enum NearestName {
+    /// The name with the fewest changed letters, if they are few; the first one if several are equal.
+    static func of(_ text: String, among names: [String]) -> String? {
+        let best = names.map { ($0, distance(text, $0)) }.min { $0.1 < $1.1 }
+        guard let best, best.1 <= max(1, text.count / 3) else { return nil }
+        return best.0
+    }
+
+    /// The number of letters to add, drop or replace (Levenshtein distance).
+    static func distance(_ left: String, _ right: String) -> Int {
+        let right = Array(right)
+        var row = Array(0...right.count)
+        for (line, letter) in left.enumerated() {
+            var corner = row[0]
+            row[0] = line + 1
+            for column in right.indices {
+                let replaced = corner + (letter == right[column] ? 0 : 1)
+                corner = row[column + 1]
+                row[column + 1] = min(replaced, row[column] + 1, corner + 1)
+            }
+        }
+        return row[right.count]
     }
 }

@@ -4,6 +4,13 @@ import HoldfastJSON
 import HoldfastOperations
 import Synchronization
 
+package struct OutputOptions: ParsableArguments {
+    @Flag(help: "Print JSON: one object, or one a line. Errors too, on standard error.")
+    package var json = false
+
+    package init() {}
+}
+
 /// Standard output, by whole lines. Buffered: call `flush` before a wait and at the end.
 package enum StandardOutput {
     fileprivate static let buffer = Mutex<[UInt8]>([])

@@ -1,4 +1,5 @@
 import Foundation
+import Synchronization
 
 /// Properties of the terminal at standard output.
 enum Terminal {
@@ -29,4 +30,123 @@ enum TextStyle: String {
     case yellow = "33"
 
     func applied(to text: String) -> String { "\u{1B}[\(rawValue)m\(text)\u{1B}[0m" }
+}
+
+/// Escapes text from data that could control the terminal: cursor movements, colours, and changes of direction.
+///
+/// Uses JSON's escapes, so that JSON stays valid.
+enum Printable {
+    /// - Parameter keepsLines: for this program's own text, which may have line breaks and tabs.
+    static func text(_ text: String, keepsLines: Bool = false) -> String {
+        guard text.unicodeScalars.contains(where: { isControl($0, keepsLines) }) else { return text }
+        var result = ""
+        for scalar in text.unicodeScalars {
+            if isControl(scalar, keepsLines) {
+                let digits = String(scalar.value, radix: 16)
+                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+            } else {
+                result.unicodeScalars.append(scalar)
+            }
+        }
+        return result
+    }
+
+    static func isControl(_ scalar: Unicode.Scalar, _ keepsLines: Bool = false) -> Bool {
+        switch scalar.value {
+        case 0x09, 0x0A: !keepsLines
+        // Control characters: C0, DEL, C1.
+        case 0..<0x20, 0x7F...0x9F: true
+        // Line and paragraph separators, directions (Unicode Technical Report 36, §3.4), and the byte order mark.
+        case 0x2028, 0x2029, 0x200E, 0x200F, 0x061C, 0x202A...0x202E, 0x2066...0x2069, 0xFEFF: true
+        default: false
+        }
+    }
+}
+
+/// A line on standard error that grows while something long is done. Silent when standard error is no terminal, and
+/// with `--json`.
+///
+/// ```
+/// copying  [##########··········]  50 %  512 of 1,024 MiB  3 s left
+/// ```
+final class ProgressBar: Sendable {
+    private let label: String
+    private let unit: Unit
+    private let isShown: Bool
+    private let begun = ContinuousClock.now
+    private let lastShown = Mutex<ContinuousClock.Instant?>(nil)
+
+    enum Unit: Sendable {
+        case bytes
+        /// The counted things: `entries`.
+        case count(String)
+    }
+
+    /// The time between updates.
+    private static let interval = Duration.milliseconds(100)
+    private static let cells = 20
+
+    init(_ label: String, _ unit: Unit, isQuiet: Bool) {
+        self.label = label
+        self.unit = unit
+        isShown = !isQuiet && StandardError.isTerminal
+    }
+
+    /// Call it from any thread, as often as needed.
+    func show(_ done: Int64, of total: Int64?) {
+        guard isShown else { return }
+        let now = ContinuousClock.now
+        let isDue = lastShown.withLock { last in
+            if let last, now - last < Self.interval { return false }
+            last = now
+            return true
+        }
+        guard isDue else { return }
+        StandardError.write("\r" + Self.line(label, unit, done, of: total, after: now - begun) + "\u{1B}[K")
+    }
+
+    /// Removes the line.
+    func end() {
+        guard isShown else { return }
+        StandardError.write("\r\u{1B}[K")
+    }
+
+    static func line(_ label: String, _ unit: Unit, _ done: Int64, of total: Int64?, after time: Duration) -> String {
+        guard let total, total > 0 else { return "\(label)  \(text(done, unit)) \(name(unit))" }
+        let done = min(max(done, 0), total)
+        let share = Double(done) / Double(total)
+        let filled = Int(share * Double(cells))
+        let bar = String(repeating: "#", count: filled) + String(repeating: "·", count: cells - filled)
+        var line =
+            "\(label)  [\(bar)]  \(Int(share * 100)) %  \(text(done, unit)) of \(text(total, unit)) \(name(unit))"
+        let seconds = Double(time.components.seconds) + Double(time.components.attoseconds) / 1e18
+        // An estimate from the first moments would be wrong.
+        if seconds > 1, share > 0.01, share < 1 {
+            let left = seconds / share - seconds
+            line += left < 90 ? "  \(Int(left.rounded(.up))) s left" : "  \(Int((left / 60).rounded(.up))) min left"
+        }
+        return line
+    }
+
+    private static func name(_ unit: Unit) -> String {
+        switch unit {
+        case .bytes: "MiB"
+        case .count(let name): name
+        }
+    }
+
+    private static func text(_ value: Int64, _ unit: Unit) -> String {
+        if case .bytes = unit { return grouped(value >> 20) }
+        return grouped(value)
+    }
+
+    /// `1,234,567`
+    static func grouped(_ value: Int64) -> String {
+        var text = ""
+        for (position, digit) in String(value.magnitude).reversed().enumerated() {
+            if position > 0, position % 3 == 0 { text.append(",") }
+            text.append(digit)
+        }
+        return (value < 0 ? "-" : "") + String(text.reversed())
+    }
 }

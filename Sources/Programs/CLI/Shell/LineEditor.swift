@@ -119,3 +119,179 @@ private struct RawTerminal {
         }
     }
 }
+
+/// A line that is being typed: text, cursor, history. A value without a terminal.
+struct EditedLine {
+    /// Keyboard input.
+    enum Key: Hashable {
+        case character(Character)
+        case enter, backspace, delete, left, right, home, end, up, down
+        /// Ctrl-C, Ctrl-D, Ctrl-K, Ctrl-U, Ctrl-W, Ctrl-L.
+        case cancel, endOfInput, killToEnd, killToStart, killWord, clear
+        case complete
+    }
+
+    enum Outcome: Hashable {
+        /// Still being typed.
+        case editing
+        case line(String)
+        /// Ctrl-C: the line is discarded.
+        case cancelled
+        /// Ctrl-D on an empty line.
+        case end
+        case clear
+    }
+
+    private(set) var characters: [Character] = []
+    /// 0…`characters.count`: the next character is inserted before this one.
+    private(set) var cursor = 0
+    private let history: [String]
+    /// The shown line's place in the history; `history.count` for the new line.
+    private var place: Int
+    private var typed = ""
+    /// Completions of the first word.
+    private let words: [String]
+
+    init(history: [String], words: [String]) {
+        self.history = history
+        self.words = words
+        place = history.count
+    }
+
+    var text: String { String(characters) }
+
+    mutating func take(_ key: Key) -> Outcome {
+        switch key {
+        case .character(let character):
+            characters.insert(character, at: cursor)
+            cursor += 1
+        case .enter: return .line(text)
+        case .backspace where cursor > 0:
+            cursor -= 1
+            characters.remove(at: cursor)
+        case .delete where cursor < characters.count: characters.remove(at: cursor)
+        case .left: cursor = max(0, cursor - 1)
+        case .right: cursor = min(characters.count, cursor + 1)
+        case .home: cursor = 0
+        case .end: cursor = characters.count
+        case .up: recall(place - 1)
+        case .down: recall(place + 1)
+        case .cancel: return .cancelled
+        case .endOfInput:
+            if characters.isEmpty { return .end }
+            return take(.delete)
+        case .killToEnd: characters.removeSubrange(cursor...)
+        case .killToStart:
+            characters.removeSubrange(..<cursor)
+            cursor = 0
+        case .killWord: killWord()
+        case .clear: return .clear
+        case .complete: complete()
+        case .backspace, .delete: break
+        }
+        return .editing
+    }
+
+    private mutating func show(_ text: String) {
+        characters = Array(text)
+        cursor = characters.count
+    }
+
+    private mutating func recall(_ wanted: Int) {
+        guard (0...history.count).contains(wanted), wanted != place else { return }
+        if place == history.count { typed = text }
+        place = wanted
+        show(wanted == history.count ? typed : history[wanted])
+    }
+
+    private mutating func killWord() {
+        var start = cursor
+        while start > 0, characters[start - 1] == " " { start -= 1 }
+        while start > 0, characters[start - 1] != " " { start -= 1 }
+        characters.removeSubrange(start..<cursor)
+        cursor = start
+    }
+
+    private mutating func complete() {
+        let typed = String(characters[..<cursor])
+        guard !typed.contains(" "), cursor == characters.count else { return }
+        let fitting = words.filter { $0.hasPrefix(typed) }
+        guard let first = fitting.first else { return }
+        let common = fitting.dropFirst().reduce(first) { $0.commonPrefix(with: $1) }
+        show(fitting.count == 1 ? first + " " : common)
+    }
+}
+
+extension String {
+    fileprivate func commonPrefix(with other: String) -> String {
+        String(zip(self, other).prefix { $0 == $1 }.map(\.0))
+    }
+}
+
+/// Converts a terminal's bytes to keys: UTF-8, control characters, and the escape sequences of common keys.
+struct KeyReader {
+    private var pending: [UInt8] = []
+
+    /// The key that ends with this byte; nil if it is incomplete or unknown.
+    mutating func take(_ byte: UInt8) -> EditedLine.Key? {
+        pending.append(byte)
+        if pending[0] == 0x1B { return escape() }
+        if byte < 0x20 || byte == 0x7F, pending.count == 1 {
+            pending = []
+            return Self.control(byte)
+        }
+        if let text = String(validating: pending, as: UTF8.self), let character = text.first {
+            pending = []
+            return .character(character)
+        }
+        // No UTF-8 character is longer.
+        if pending.count >= 4 { pending = [] }
+        return nil
+    }
+
+    private static func control(_ byte: UInt8) -> EditedLine.Key? {
+        switch byte {
+        case 0x01: .home
+        case 0x02: .left
+        case 0x03: .cancel
+        case 0x04: .endOfInput
+        case 0x05: .end
+        case 0x06: .right
+        case 0x08, 0x7F: .backspace
+        case 0x09: .complete
+        case 0x0A, 0x0D: .enter
+        case 0x0B: .killToEnd
+        case 0x0C: .clear
+        case 0x0E: .down
+        case 0x10: .up
+        case 0x15: .killToStart
+        case 0x17: .killWord
+        default: nil
+        }
+    }
+
+    /// `ESC [ … letter` or `ESC O letter`. Unknown sequences are skipped.
+    private mutating func escape() -> EditedLine.Key? {
+        guard pending.count >= 2 else { return nil }
+        guard pending[1] == UInt8(ascii: "[") || pending[1] == UInt8(ascii: "O") else {
+            pending = []
+            return nil
+        }
+        guard pending.count >= 3, let last = pending.last, last >= 0x40, last <= 0x7E else {
+            if pending.count > 16 { pending = [] }
+            return nil
+        }
+        let sequence = String(decoding: pending.dropFirst(2), as: UTF8.self)
+        pending = []
+        switch sequence {
+        case "A": return .up
+        case "B": return .down
+        case "C": return .right
+        case "D": return .left
+        case "H", "1~", "7~": return .home
+        case "F", "4~", "8~": return .end
+        case "3~": return .delete
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,243 @@
+internal import Foundation
+internal import HoldfastDirectory
+internal import HoldfastEngine
+internal import HoldfastJSON
+package import HoldfastJournal
+internal import HoldfastPrimitives
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// Exports a journal or a backup as lines of JSON.
+package enum Exportation {
+    /// Entries read at once.
+    private static let batchBytes = 1 << 20
+
+    /// Passes every line of an export to `line`, in order and with its line end.
+    /// - Returns: the number of entries.
+    package static func write(
+        _ reader: JournalReader, progress: OperationProgress = { _, _ in }, line: ([UInt8]) throws -> Void
+    ) throws -> Int {
+        var (lines, digest) = (0, UInt64(0))
+        func write(_ value: some Encodable) throws {
+            let bytes = try JSON.encode(value) + [UInt8(ascii: "\n")]
+            digest = Checksum.xxh64(bytes, seed: digest)
+            lines += 1
+            try line(bytes)
+        }
+        let directory = try OldDirectory(reader).state
+        let total = try reader.rowCountMax()
+        try write(
+            ExportLine.Header(
+                cluster: try reader.identity().cluster?.description ?? "",
+                exportedAt: Timestamp.iso8601(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)),
+                kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
+                    ExportLine.Header.Kind(name: $0.name, shards: $0.shards, replication: $0.replication)
+                }))
+        var entries = 0
+        for shard in try reader.shards() where shard.group != .directory {
+            var next = shard.firstIndex
+            if next > LogIndex(1), let checkpoint = try reader.checkpoint(of: shard.group) {
+                var start = ExportLine.Body(
+                    shard: shard.shard, index: checkpoint.point.index.rawValue, term: checkpoint.point.term.rawValue,
+                    type: "checkpoint")
+                start.data = Data(checkpoint.state.encoded()).base64EncodedString()
+                try write(start)
+                next = checkpoint.point.index.next
+            }
+            while next <= shard.lastIndex {
+                let read = try reader.entries(shard.group, from: next, through: shard.lastIndex, bytesMax: batchBytes)
+                    .entries
+                guard let last = read.last else { break }
+                for entry in read { try write(ExportLine.Body(entry, of: shard.shard)) }
+                entries += read.count
+                progress(Int64(entries), total)
+                next = last.index.next
+            }
+        }
+        try write(ExportLine.End(lines: lines, digest: BackupManifest.text(of: digest)))
+        return entries
+    }
+}
+
+/// A line of an export. `docs/reference/journal-format.md` describes them.
+enum ExportLine {
+    /// The version of the export; programs that know only lower ones refuse the file.
+    static let newestFormat = 1
+
+    /// The first line.
+    struct Header: Codable {
+        var holdfast = "export"
+        var format = ExportLine.newestFormat
+        var cluster: String
+        var exportedAt: String
+        var kinds: [Kind]
+
+        struct Kind: Codable {
+            var name: String
+            var shards: Int
+            var replication: Int
+        }
+
+        enum CodingKeys: String, CodingKey {
+            case holdfast, format, cluster, kinds
+            case exportedAt = "exported_at"
+        }
+    }
+
+    /// The last line. Without it the file is truncated.
+    struct End: Codable {
+        var end = true
+        /// Lines before this one.
+        var lines: Int
+        /// A hash of these lines, line ends included: XXH64 of each, seeded with the previous result, in 16 hexadecimal
+        /// digits. Edited files have none.
+        var digest: String?
+    }
+
+    /// An entry, or the checkpoint that replaces trimmed entries.
+    struct Body: Codable {
+        var shard: String
+        var index: UInt64
+        var term: UInt64
+        /// `empty`, `configuration`, `record`, `opaque` or `checkpoint`.
+        var type: String
+        var entity: String?
+        var revision: UInt64?
+        var events: JSONText?
+        var key: String?
+        var session: Session?
+        var fingerprint: String?
+        var reply: JSONText?
+        var recordedAt: String?
+        /// From entry format 2 on: the shard's age in milliseconds, the version of the kind's code, and 128 random bits
+        /// as a UUID.
+        var age: Int64?
+        var version: UInt32?
+        var salt: String?
+        var metadata: JSONText?
+        var actions: JSONText?
+        /// Base64: of a checkpoint `ShardCheckpoint.encoded()`, of an opaque record its payload.
+        var data: String?
+
+        struct Session: Codable {
+            var client: String
+            var opened: Int64
+            var number: UInt64
+            var acknowledgedBelow: UInt64
+
+            enum CodingKeys: String, CodingKey {
+                case client, opened, number
+                case acknowledgedBelow = "acknowledged_below"
+            }
+        }
+
+        enum CodingKeys: String, CodingKey {
+            case shard, index, term, type, entity, revision, events, key, session, fingerprint, reply, data, age,
+                version, salt, metadata, actions
+            case recordedAt = "recorded_at"
+        }
+    }
+}
+
+extension ExportLine.Body {
+    init(_ entry: Entry, of shard: String) {
+        self.init(shard: shard, index: entry.index.rawValue, term: entry.term.rawValue, type: "empty")
+        switch entry.type {
+        case .empty: break
+        case .configuration: type = "configuration"
+        case .record:
+            if let record = try? EntryRecord(encoded: entry.payload), describe(record) { return }
+            // An unknown format: kept unchanged.
+            self = Self(shard: shard, index: entry.index.rawValue, term: entry.term.rawValue, type: "opaque")
+            data = Data(entry.payload).base64EncodedString()
+        }
+    }
+
+    /// False for a record whose fields are not all text and JSON.
+    private mutating func describe(_ record: EntryRecord) -> Bool {
+        guard let events = try? JSONText(record.events), let entity = String(validating: record.entity, as: UTF8.self)
+        else { return false }
+        type = "record"
+        self.entity = entity
+        revision = record.firstRevision
+        self.events = events
+        switch record.request {
+        case nil: break
+        case .key(let bytes):
+            guard let text = String(validating: bytes, as: UTF8.self) else { return false }
+            key = text
+        case .session(let request):
+            session = Session(
+                client: BackupManifest.text(of: request.client), opened: request.opened, number: request.number,
+                acknowledgedBelow: request.acknowledgedBelow)
+        }
+        fingerprint = BackupManifest.text(of: record.fingerprint)
+        if !record.reply.isEmpty {
+            guard let reply = try? JSONText(record.reply) else { return false }
+            self.reply = reply
+        }
+        recordedAt = Timestamp.iso8601(milliseconds: record.recordedAt.milliseconds)
+        guard let details = record.details else { return true }
+        (age, version, salt) = (details.age.milliseconds, details.version, details.salt.description)
+        if !details.metadata.isEmpty {
+            guard let metadata = try? JSONText(details.metadata) else { return false }
+            self.metadata = metadata
+        }
+        if !details.actions.isEmpty {
+            guard let actions = try? JSONText(details.actions) else { return false }
+            self.actions = actions
+        }
+        return true
+    }
+
+    /// The fields of format 2.
+    private func details() throws(BrokenLine) -> EntryRecord.Details? {
+        guard let age else { return nil }
+        guard let version, let salt = salt.flatMap(UniqueID.init) else {
+            throw BrokenLine("a record with an age has a version and a salt")
+        }
+        return EntryRecord.Details(
+            age: ShardAge(milliseconds: age), version: version, salt: salt, metadata: metadata?.bytes ?? [],
+            actions: actions?.bytes ?? [])
+    }
+
+    /// The record that the line describes.
+    /// - Throws: what is wrong with it.
+    func record() throws(BrokenLine) -> EntryRecord {
+        guard let entity, let revision, let events, let fingerprint, let recordedAt else {
+            throw BrokenLine("a record has entity, revision, events, fingerprint and recorded_at")
+        }
+        let details = try details()
+        guard Limits.entityIDBytes.contains(entity.utf8.count) || (details != nil && entity.isEmpty) else {
+            throw BrokenLine("an entity id has 1 to 512 bytes")
+        }
+        guard let hash = UInt64(fingerprint, radix: 16) else { throw BrokenLine("the fingerprint is not hexadecimal") }
+        guard let time = WallTime(iso8601: recordedAt) else { throw BrokenLine("recorded_at is no time") }
+        guard events.bytes.first == UInt8(ascii: "["), events.bytes.count <= 4 * Limits.payloadBytesMax else {
+            throw BrokenLine("events is no list")
+        }
+        var request: RequestID?
+        if let key {
+            guard Limits.requestKeyBytes.contains(key.utf8.count) else { throw BrokenLine("a key has 1 to 255 bytes") }
+            request = .key(Array(key.utf8))
+        } else if let session {
+            guard let client = UInt64(session.client, radix: 16) else {
+                throw BrokenLine("the client is not hexadecimal")
+            }
+            request = .session(
+                SessionRequest(
+                    client: client, opened: session.opened, number: session.number,
+                    acknowledgedBelow: session.acknowledgedBelow))
+        }
+        return EntryRecord(
+            entity: Array(entity.utf8), firstRevision: revision, events: events.bytes, request: request,
+            fingerprint: hash,
+            reply: reply?.bytes ?? [], recordedAt: time, details: details)
+    }
+}
+
+/// Why a line of an import cannot be used.
+struct BrokenLine: Error {
+    var reason: String
+    init(_ reason: String) { self.reason = reason }
+}

@@ -1,0 +1,298 @@
+import ArgumentParser
+import Foundation
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastJournal
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+
+struct ClusterBackup: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Copy all shards of a running cluster, as of one moment, and verify the copy.",
+        discussion: """
+            All shards are held still for some milliseconds; commands wait meanwhile. What was answered before that moment is in the backup, \
+            what was sent after it is not, whichever shards it touched. The entries are then copied while the cluster goes on, from followers \
+            where it can be.
+
+            The folder holds manifest.json and shards.db, a journal that `holdfast journal` and sqlite3 read. \
+            `holdfast journal restore --from` the folder makes a new cluster of it.
+            """)
+
+    @Option(
+        help: ArgumentHelp("The folder to make; if it is there, it must be empty.", valueName: "dir"),
+        completion: .directory)
+    var to: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let folder = try NewFolder(to, for: "backup")
+        do {
+            let manifest = try await cluster.withCluster {
+                try await Self.make(folder, from: $0, within: cluster.limit, isQuiet: output.json)
+            }
+            show(manifest)
+        } catch {
+            folder.discard()
+            throw folder.explaining(error)
+        }
+    }
+
+    static func make(
+        _ folder: NewFolder, from cluster: Cluster, within limit: Duration, isQuiet: Bool
+    ) async throws -> BackupManifest {
+        let copying = ProgressBar("copying", .count("entries"), isQuiet: isQuiet)
+        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: isQuiet)
+        defer { verifying.end() }
+        let manifest = try await Backups.copy(
+            cluster, into: folder.draft, within: limit,
+            // Not earlier, as callers wait for this process while shards are held.
+            released: Politeness.giveWay, copying: { copying.show($0, of: $1) },
+            verifying: { verifying.show($0, of: $1) }
+        )
+        try folder.moveIntoPlace()
+        return manifest
+    }
+
+    private func show(_ manifest: BackupManifest) {
+        guard !output.json else { return StandardOutput.json(Taken(manifest)) }
+        let entries = manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }
+        StandardOutput.line(
+            "\(to): \(manifest.shards.count) shards of cluster \(manifest.cluster) at entry \(entries) in all, verified; "
+                + "held still for \(manifest.heldMilliseconds) ms")
+        StandardOutput.line("Bring it back with: holdfast journal restore --from \(to) --data NEW-FOLDER")
+    }
+    /// The manifest for the command's output; the file has keys of its own.
+    private struct Taken: Encodable {
+        var cluster: String
+        var takenAt: String
+        var heldMilliseconds: Int64
+        var file: String
+        var fileBytes: Int
+        var shards: [BackupManifest.Shard]
+
+        init(_ manifest: BackupManifest) {
+            cluster = manifest.cluster
+            takenAt = manifest.takenAt
+            heldMilliseconds = manifest.heldMilliseconds
+            file = manifest.file
+            fileBytes = manifest.fileBytes
+            shards = manifest.shards
+        }
+    }
+}
+
+struct JournalBackup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Copy the journal, as of one moment, into one file, and verify the copy.",
+        discussion: "The node may run meanwhile. `holdfast journal restore` brings the copy back as a cluster of one.")
+
+    @Option(
+        help: ArgumentHelp("The file to make; one that is there already is never replaced.", valueName: "file"),
+        completion: .file())
+    var to: String
+
+    @OptionGroup var journal: JournalPlace
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        let reader = try JournalReader(directory: journal.data)
+        defer { reader.close() }
+        let copying = ProgressBar("copying", .bytes, isQuiet: output.json)
+        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
+        defer { verifying.end() }
+        let total = try reader.rowCountMax()
+        // Keeps a link, and creates the file that it points to.
+        let target = try DurableFile.resolved(to)
+        let draft = target + "." + Leftovers.name(for: "backup")
+        let drafts = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
+        drafts.forEach(Leftovers.add)
+        defer { drafts.forEach(Leftovers.remove) }
+        let found = try reader.backup(
+            to: target, draft: draft,
+            progress: { copied, pages in copying.show(Int64(copied) << 12, of: Int64(pages) << 12) },
+            copied: {
+                copying.end()
+                Politeness.giveWay()
+            },
+            verifying: { verifying.show($0, of: total) })
+        if output.json {
+            StandardOutput.json(VerificationReport(found, path: to))
+        } else {
+            StandardOutput.line("\(to): \(found.text), verified")
+        }
+    }
+}
+
+struct JournalRestore: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Make a new node's folder from the backup of a node or of a cluster.",
+        discussion: """
+            The node that starts on the folder is a cluster of one, with a UUID of its own: it does not know the nodes that the backup \
+            came from, and they do not know it. Other nodes join it with empty folders, and are filled by it.
+
+            What the backup holds comes back with its revisions, its times and its request ids. With --until, each shard comes back as \
+            it was then: up to the last entry that was recorded in time. Times are those of the clocks of the nodes that owned the shard; \
+            how much is left out is said before anything is made, and --dry-run makes nothing.
+            """)
+
+    @Option(
+        help: ArgumentHelp("The backup of a node or a cluster, or a stopped node's journal.db.", valueName: "path"),
+        completion: .file())
+    var from: String
+
+    @Option(
+        help: ArgumentHelp("The folder to make; if it is there, it must be empty.", valueName: "dir"),
+        completion: .directory)
+    var data: String
+
+    @Option(help: ArgumentHelp("Refuse a backup of any other cluster than this one.", valueName: "uuid"))
+    var cluster: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Leave out what was recorded later: 2026-03-01T12:00:00Z, or 10m for ten minutes ago (s, m, h, d).",
+            valueName: "time"),
+        transform: { try PastMoment($0, now: Date()).time })
+    var until: WallTime?
+
+    @Option(
+        help: ArgumentHelp(
+            "Forget what was erased since the backup: a list that `cluster erasures` has written.", valueName: "file"),
+        completion: .file())
+    var erasures: String?
+
+    @Flag(help: "Restore even if the backup lacks shards, which then start empty.")
+    var partial = false
+
+    @Flag(
+        help:
+            "With --until or without: check everything, show what would come back and what would be left out, and make nothing."
+    )
+    var dryRun = false
+
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        let folder = try NewFolder(data, for: "restore")
+        do {
+            try restore(to: folder)
+        } catch {
+            folder.discard()
+            throw folder.explaining(error)
+        }
+    }
+
+    private func restore(to folder: NewFolder) throws {
+        let source = try BackupSource(from)
+        let reader = source.reader
+        defer { reader.close() }
+        if let cluster, let found = try reader.identity().cluster?.description,
+            found.lowercased() != cluster.lowercased()
+        {
+            throw CommandFailure(
+                .refused, "other-cluster", "\(from) is of cluster \(found), not of \(cluster). Nothing was made.")
+        }
+        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
+        defer { verifying.end() }
+        _ = try source.verify(replaying: Verification.kinds) { verifying.show($0, of: $1) }
+        verifying.end()
+        var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list))
+        guard partial || restoration.missing.isEmpty else {
+            let list = restoration.missing.prefix(8).joined(separator: ", ")
+            throw CommandFailure(
+                .refused, "shards-missing",
+                "the backup lacks \(restoration.missing.count) shards, of which its node held no replica: \(list)"
+                    + "\(restoration.missing.count > 8 ? " …" : ""). Restore the backup of a node that held them all, or give "
+                    + "--partial and start those shards empty.")
+        }
+        if dryRun {
+            folder.discard()
+            return show(restoration.summary)
+        }
+        // Printed before anything is removed, so that the user can still stop the command.
+        if !output.json, let lines = leftOut(restoration.summary) { for line in lines { StandardError.line(line) } }
+        let bar = ProgressBar("restoring", .count("entries"), isQuiet: output.json)
+        defer { bar.end() }
+        let total = try reader.rowCountMax()
+        try restoration.write(to: folder.draft) { bar.show($0, of: total) }
+        try folder.moveIntoPlace()
+        bar.end()
+        show(restoration.summary)
+    }
+
+    private static func list(of path: String) throws -> ErasureList {
+        do {
+            return try JSON.decode(ErasureList.self, from: try WholeFile.read(path, bytesMax: JSON.bytesMax))
+        } catch let error as JSONError {
+            throw CommandFailure.usage(
+                "\(path) is no list that `cluster erasures` has written: \(error). Nothing was made.")
+        } catch WholeFile.Trouble.unreadable(let number) {
+            throw CommandFailure.noSuchThing(
+                "\(path) cannot be read: \(String(cString: strerror(number))). Nothing was made.")
+        } catch {
+            throw CommandFailure.usage("\(path) is too long for a list of erasures. Nothing was made.")
+        }
+    }
+
+    private func leftOut(_ summary: Restoration.Summary) -> [String]? {
+        guard let count = summary.leftOut else { return nil }
+        var lines = ["Nothing is left out: all records are of that time or earlier."]
+        if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
+            lines = [
+                "Left out: \(count) records of \(summary.leftOutShards ?? 0) shards, recorded from \(from) to \(to)."
+            ]
+        }
+        if let ahead = summary.clockAhead, ahead > 0 {
+            lines.append(
+                "\(ahead) records with a later time come back: records of an earlier time stand behind them, so a node's clock was ahead. "
+                    + "`\(Program.current.name) journal events` shows the times.")
+        }
+        return lines
+    }
+
+    private func show(_ summary: Restoration.Summary) {
+        guard !output.json else { return StandardOutput.json(summary) }
+        if dryRun {
+            StandardOutput.line("\(from) can be restored: \(summary.shards) shards. Nothing was made.")
+            for line in leftOut(summary) ?? [] { StandardOutput.line(line) }
+        } else {
+            StandardOutput.line(
+                "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)")
+        }
+        if let count = summary.erased {
+            StandardOutput.line(
+                "\(count) \(count == 1 ? "entity was" : "entities were") erased since, and \(count == 1 ? "is" : "are") not there"
+            )
+        }
+        for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
+        if !dryRun { StandardOutput.line("Start it with: \(Program.current.name) node --data \(data)") }
+    }
+}
+
+/// Lowers this process's priority, above all for the node whose journal it reads.
+enum Politeness {
+    /// From now on other processes come first. On a busy machine this one still gets about a tenth of their time.
+    ///
+    /// On Linux each thread has its own priority. The idle class (SCHED_IDLE) would disturb less, but never end on a
+    /// machine that is always busy. Do not use it while holding something that a node waits for.
+    static func giveWay() {
+        #if os(Linux)
+            // Threads started from these inherit the priority.
+            let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/task")) ?? []
+            for thread in threads.compactMap(id_t.init) {
+                setpriority(__priority_which_t(PRIO_PROCESS.rawValue), thread, niceness)
+            }
+        #else
+            setpriority(PRIO_PROCESS, 0, niceness)
+        #endif
+    }
+
+    private static let niceness: Int32 = 10
+}

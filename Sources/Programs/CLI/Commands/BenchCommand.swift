@@ -1,0 +1,425 @@
+import ArgumentParser
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import Synchronization
+
+struct BenchCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "bench",
+        abstract: "Load a cluster from outside, and measure.",
+        discussion: """
+            Every caller sends its next request when the last one is answered: increments of 1, and reads if asked for, of counters \
+            chosen at random. The counters keep what they have counted.
+
+            A program's own entities are loaded by --kind, --command and --payload. In the payload \(BenchWork.other) stands for another of them, \
+            \(BenchWork.number) for a number that each request has for itself: \
+            bench --kind account --command transfer --payload '{"to":"\(BenchWork.other)","cents":1}'.
+            """)
+
+    @Option(
+        help: ArgumentHelp("Requests under way at a time. Default: 256.", valueName: "n"), transform: WholeNumber.option
+    )
+    var callers = 256
+
+    @Option(
+        help: ArgumentHelp("Entities: bench-0, bench-1 and so on. Default: 1000.", valueName: "n"),
+        transform: WholeNumber.option)
+    var entities = 1_000
+
+    @Option(help: "How long.")
+    var seconds = Seconds(10)
+
+    @Option(
+        help: ArgumentHelp("How many of a hundred requests are linearizable reads. Default: 0.", valueName: "percent"),
+        transform: WholeNumber.option)
+    var reads = 0
+
+    @Flag(help: "Each entity once, in order; ends when all have had their turn.")
+    var once = false
+
+    @Option(help: ArgumentHelp("What the entities are. Default: counter.", valueName: "name"))
+    var kind = Counter.kind
+
+    @Option(help: ArgumentHelp("The command that they get. Default: increment.", valueName: "name"))
+    var command = "increment"
+
+    @Option(help: ArgumentHelp("The command as JSON. Default: {\"by\":1}.", valueName: "json"))
+    var payload = #"{"by":1}"#
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard (1...100_000).contains(callers) else { throw ValidationError("--callers must be from 1 to 100000.") }
+        guard (1...10_000_000).contains(entities) else {
+            throw ValidationError("--entities must be from 1 to 10000000.")
+        }
+        guard (0...100).contains(reads) else {
+            throw ValidationError("--reads must be from 0 to 100, a share of a hundred.")
+        }
+        let kinds = Program.current.kinds.map { $0.kind }
+        guard kind != Counter.kind || kinds.contains(kind) else {
+            throw ValidationError(
+                "say what to load by --kind, --command and --payload; this program has \(kinds.joined(separator: ", "))."
+            )
+        }
+        guard reads == 0 || kind == Counter.kind else {
+            throw ValidationError("--reads reads counters; leave it out with --kind \(kind).")
+        }
+    }
+
+    func run() async throws {
+        let result = try await cluster.withCluster { cluster in
+            try await cluster.checkThatItHas(kind)
+            let load = BenchLoad(
+                cluster: cluster, work: BenchWork(kind: kind, name: command, payload: payload), callers: callers,
+                entities: BenchEntities(count: entities, takesEachOnce: once),
+                duration: seconds.duration, reads: reads, requestTimeout: self.cluster.limit)
+            return await load.run(progress: StandardError.isTerminal || !output.json)
+        }
+        if output.json {
+            StandardOutput.json(result)
+        } else {
+            result.table.print()
+        }
+        guard result.operations > 0 else {
+            throw CommandFailure(
+                .unavailable, "unavailable",
+                "nothing was answered: \(result.errorText). `holdfast cluster status` shows what is wrong.")
+        }
+    }
+}
+
+/// A closed loop of callers over a cluster's entities.
+struct BenchLoad: Sendable {
+    let cluster: Cluster
+    let work: BenchWork
+    let callers: Int
+    let entities: BenchEntities
+    let duration: Duration
+    /// Percentage of reads.
+    let reads: Int
+    let requestTimeout: Duration
+
+    /// One task for each caller, with precomputed parts of requests.
+    func run(progress showsProgress: Bool) async -> BenchResult {
+        let clock = ContinuousClock()
+        let tally = BenchTally()
+        let start = clock.now
+        let end = start + duration
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask { await report(tally, from: start, until: end, shows: showsProgress) }
+            await withDiscardingTaskGroup { group in
+                for _ in 0..<callers {
+                    group.addTask(executorPreference: cluster.executor) { await call(tally, until: end) }
+                }
+            }
+            group.cancelAll()
+        }
+        return tally.result(elapsed: clock.now - start)
+    }
+
+    private func call(_ tally: BenchTally, until end: ContinuousClock.Instant) async {
+        let clock = ContinuousClock()
+        // Cheaper than the system's generator, which calls the kernel each time.
+        var generator = RandomGenerator(seed: UInt64.random(in: .min ... .max))
+        let balance = Array("{}".utf8)
+        var began = clock.now
+        while began < end, let number = entities.next(&generator) {
+            let entity = entities.name(number)
+            let isRead = reads > 0 && Int.random(in: 0..<100, using: &generator) < reads
+            let request: Request =
+                isRead
+                ? .query(
+                    EntityQuery(
+                        kind: Counter.kind, entity: entity, name: "balance", payload: balance,
+                        consistency: .linearizable))
+                : .command(
+                    EntityCommand(
+                        kind: work.kind, entity: entity, name: work.name,
+                        payload: work.payload { entities.name(entities.other(than: number, &generator)) }, request: nil)
+                )
+            let response = await cluster.perform(request, timeout: requestTimeout)
+            let now = clock.now
+            switch response {
+            case .committed, .answered: tally.succeeded(isRead: isRead, after: now - began)
+            case .refused: tally.failed("refused")
+            case .failed(let failure):
+                tally.failed(failure.outcome == .unknown ? "outcome-unknown" : failure.failure.code.rawValue)
+                // A pause, so that a failing cluster is not flooded.
+                try? await clock.sleep(for: .milliseconds(10))
+            case .document: tally.failed("unreadable-reply")
+            }
+            began = clock.now
+        }
+    }
+
+    /// One line each second, with the number of answers and the slowest one.
+    private func report(
+        _ tally: BenchTally, from start: ContinuousClock.Instant, until end: ContinuousClock.Instant, shows: Bool
+    ) async {
+        guard shows else { return }
+        let clock = ContinuousClock()
+        var second = 1
+        var last = start
+        while start + .seconds(second) <= end {
+            guard (try? await clock.sleep(until: start + .seconds(second))) != nil else { return }
+            let now = clock.now
+            let slice = tally.takeSlice()
+            StandardError.line(slice.line(second: second, elapsed: now - last))
+            last = now
+            second += 1
+        }
+    }
+}
+
+/// The command of a load: equal for every entity, except for placeholders.
+final class BenchWork: Sendable {
+    /// Another entity of the load, chosen at random.
+    static let other = "{other}"
+    /// Counts from 1: different in each request.
+    static let number = "{number}"
+
+    let kind: String
+    let name: String
+    private let payload: String
+    private let fixed: [UInt8]?
+    private let sent = Atomic(0)
+
+    init(kind: String, name: String, payload: String) {
+        self.kind = kind
+        self.name = name
+        self.payload = payload
+        fixed = payload.contains(Self.other) || payload.contains(Self.number) ? nil : Array(payload.utf8)
+    }
+
+    /// - Parameter other: returns the name of another entity.
+    func payload(other: () -> [UInt8]) -> [UInt8] {
+        if let fixed { return fixed }
+        return Array(
+            payload.replacing(Self.other, with: String(decoding: other(), as: UTF8.self))
+                .replacing(Self.number, with: "\(sent.add(1, ordering: .relaxed).newValue)").utf8)
+    }
+}
+
+/// The entities of a load: `bench-0`, `bench-1` and so on.
+final class BenchEntities: Sendable {
+    private let count: Int
+    private let takesEachOnce: Bool
+    private let taken = Atomic(0)
+    /// Precomputed, up to a limit.
+    private let names: [[UInt8]]
+    private static let namesMax = 100_000
+
+    /// - Parameter takesEachOnce: use each once, in order, instead of random ones.
+    init(count: Int, takesEachOnce: Bool) {
+        self.count = count
+        self.takesEachOnce = takesEachOnce
+        names = (0..<min(count, Self.namesMax)).map(Self.name)
+    }
+
+    /// The number of the next request's entity; nil if all have been used.
+    func next(_ generator: inout RandomGenerator) -> Int? {
+        guard takesEachOnce else { return Int.random(in: 0..<count, using: &generator) }
+        let number = taken.add(1, ordering: .relaxed).oldValue
+        return number < count ? number : nil
+    }
+
+    /// Another entity, or this one if there is no other.
+    func other(than number: Int, _ generator: inout RandomGenerator) -> Int {
+        count == 1 ? number : (number + Int.random(in: 1..<count, using: &generator)) % count
+    }
+
+    func name(_ number: Int) -> [UInt8] { number < names.count ? names[number] : Self.name(number) }
+
+    private static func name(_ number: Int) -> [UInt8] { Array("bench-\(number)".utf8) }
+}
+
+/// The results of all callers so far.
+final class BenchTally: Sendable {
+    struct Slice {
+        var latencies = LatencyHistogram()
+        var reads = 0
+        var increments = 0
+        var errors = 0
+    }
+
+    private struct State {
+        var whole = LatencyHistogram()
+        var slice = Slice()
+        var reads = 0
+        var increments = 0
+        var errors: [String: Int] = [:]
+    }
+
+    private let state = Mutex(State())
+
+    func succeeded(isRead: Bool, after duration: Duration) {
+        let (seconds, attoseconds) = duration.components
+        // Requests end long before the nanoseconds could overflow.
+        let nanoseconds = UInt64(max(0, seconds)) * 1_000_000_000 + UInt64(max(0, attoseconds)) / 1_000_000_000
+        state.withLock { state in
+            if isRead { state.slice.reads += 1 } else { state.slice.increments += 1 }
+            state.slice.latencies.record(nanoseconds)
+        }
+    }
+
+    func failed(_ kind: String) {
+        state.withLock { state in
+            state.errors[kind, default: 0] += 1
+            state.slice.errors += 1
+        }
+    }
+
+    /// The results since the last call.
+    func takeSlice() -> Slice {
+        state.withLock { state in
+            let slice = state.slice
+            state.whole.add(slice.latencies)
+            state.reads += slice.reads
+            state.increments += slice.increments
+            state.slice = Slice()
+            return slice
+        }
+    }
+
+    func result(elapsed: Duration) -> BenchResult {
+        _ = takeSlice()
+        return state.withLock { state in
+            BenchResult(
+                latencies: state.whole, reads: state.reads, increments: state.increments, errors: state.errors,
+                elapsed: elapsed)
+        }
+    }
+}
+
+extension BenchTally.Slice {
+    func line(second: Int, elapsed: Duration) -> String {
+        let rate = Int(Double(latencies.count) / elapsed.seconds)
+        let p50 = BenchResult.milliseconds(latencies.percentile(0.5))
+        let p99 = BenchResult.milliseconds(latencies.percentile(0.99))
+        let most = BenchResult.milliseconds(latencies.max)
+        let trouble = errors == 0 ? "" : ", \(errors) errors"
+        return "\(second) s: \(rate) operations a second, p50 \(p50) ms, p99 \(p99) ms, max \(most) ms\(trouble)"
+    }
+}
+
+extension Duration {
+    var seconds: Double { Double(components.seconds) + Double(components.attoseconds) * 1e-18 }
+}
+
+/// The output of `bench`; the keys are part of the public interface.
+struct BenchResult: Encodable {
+    var operations: Int
+    var increments: Int
+    var reads: Int
+    var seconds: Double
+    var operationsPerSecond: Double
+    var p50: Double
+    var p99: Double
+    var p999: Double
+    var max: Double
+    /// By type: `outcome-unknown`, `refused`, or the code of a failure.
+    var errors: [String: Int]
+
+    enum CodingKeys: String, CodingKey {
+        case operations, increments, reads, seconds
+        case operationsPerSecond = "operations_per_second"
+        case p50 = "p50_milliseconds"
+        case p99 = "p99_milliseconds"
+        case p999 = "p999_milliseconds"
+        case max = "max_milliseconds"
+        case errors
+    }
+
+    init(latencies: LatencyHistogram, reads: Int, increments: Int, errors: [String: Int], elapsed: Duration) {
+        operations = reads + increments
+        self.increments = increments
+        self.reads = reads
+        seconds = Self.rounded(elapsed.seconds)
+        operationsPerSecond = Self.rounded(Double(operations) / elapsed.seconds)
+        p50 = Self.milliseconds(latencies.percentile(0.5))
+        p99 = Self.milliseconds(latencies.percentile(0.99))
+        p999 = Self.milliseconds(latencies.percentile(0.999))
+        max = Self.milliseconds(latencies.max)
+        self.errors = errors
+    }
+
+    static func milliseconds(_ nanoseconds: UInt64) -> Double { rounded(Double(nanoseconds) / 1e6) }
+
+    /// Rounded to thousandths.
+    private static func rounded(_ value: Double) -> Double { (value * 1_000).rounded() / 1_000 }
+
+    var errorText: String {
+        errors.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
+    }
+
+    var table: TextTable {
+        var table = TextTable(
+            ("OPERATIONS", .right), ("PER SECOND", .right), ("P50 MS", .right), ("P99 MS", .right),
+            ("P99.9 MS", .right), ("MAX MS", .right), ("ERRORS", .left))
+        table.add(
+            "\(operations)", "\(Int(operationsPerSecond.rounded()))", "\(p50)", "\(p99)", "\(p999)", "\(max)",
+            errors.isEmpty ? "none" : errorText)
+        return table
+    }
+}
+
+/// Counts of times in nanoseconds, in buckets that are at most 1/64 of their value wide: percentiles to within 1.6 %.
+///
+/// Nothing is sampled and nothing is dropped; the longest time is exact.
+/// - SeeAlso: Tene, HdrHistogram.
+struct LatencyHistogram: Sendable {
+    /// Buckets per power of two.
+    private static let slices: UInt64 = 64
+    private static let slicesBits = 6
+    /// Values below `2 * slices` have a bucket each; above, every power of two has `slices`.
+    private static let bucketCount = Int(slices) * (64 - slicesBits + 1)
+
+    private var counts = [UInt64](repeating: 0, count: bucketCount)
+    private(set) var count: UInt64 = 0
+    private(set) var max: UInt64 = 0
+
+    mutating func record(_ nanoseconds: UInt64) {
+        counts[Self.bucket(of: nanoseconds)] += 1
+        count += 1
+        if nanoseconds > max { max = nanoseconds }
+    }
+
+    mutating func add(_ other: LatencyHistogram) {
+        for bucket in counts.indices { counts[bucket] += other.counts[bucket] }
+        count += other.count
+        max = Swift.max(max, other.max)
+    }
+
+    /// The time within which this share (0…1) of all requests was answered: the upper end of its bucket, at most `max`.
+    /// 0 if there are none.
+    func percentile(_ share: Double) -> UInt64 {
+        guard count > 0 else { return 0 }
+        let rank = Swift.max(1, Swift.min(count, UInt64((share * Double(count)).rounded(.up))))
+        var seen: UInt64 = 0
+        for bucket in counts.indices {
+            seen += counts[bucket]
+            if seen >= rank { return Swift.min(Self.upperBound(of: bucket), max) }
+        }
+        return max
+    }
+
+    static func bucket(of value: UInt64) -> Int {
+        guard value >= 2 * slices else { return Int(value) }
+        let shift = 63 - value.leadingZeroBitCount - slicesBits
+        // The leading bit of `value >> shift` is `slices` itself.
+        return shift << slicesBits + Int(value >> UInt64(shift))
+    }
+
+    /// The largest value in a bucket.
+    static func upperBound(of bucket: Int) -> UInt64 {
+        guard bucket >= 2 * Int(slices) else { return UInt64(bucket) }
+        let shift = UInt64(bucket >> slicesBits) - 1
+        let slice = UInt64(bucket & (Int(slices) - 1)) + slices
+        return (slice << shift) + ((1 << shift) - 1)
+    }
+}

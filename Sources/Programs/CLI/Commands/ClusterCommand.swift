@@ -1,0 +1,351 @@
+import ArgumentParser
+import Foundation
+import HoldfastDirectory
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastJSON
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+
+struct ClusterCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cluster",
+        abstract: "See and change who is in the cluster and who owns what.",
+        subcommands: [
+            ClusterStatusCommand.self, ClusterMembers.self, ClusterShards.self, ClusterWait.self, ClusterMove.self,
+            ClusterRemove.self, ClusterBackup.self, ClusterFinalize.self, ClusterErasures.self,
+        ])
+}
+
+struct ClusterStatusCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Show members, shard ownership and cluster health.")
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let timeout = cluster.limit
+        let report = try await cluster.withCluster { try await ClusterOverview.of($0, timeout: timeout) }
+        guard !output.json else { return StandardOutput.json(report) }
+        for line in report.summary { StandardOutput.line(line) }
+        StandardOutput.line("")
+        report.memberTable.print()
+    }
+}
+
+struct ClusterMembers: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "members",
+        abstract: "List the nodes of the cluster.")
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let report = ClusterOverview(try await cluster.withCluster { try await $0.status(timeout: cluster.limit) })
+        guard output.json else { return report.memberTable.print() }
+        for member in report.members { StandardOutput.json(member) }
+    }
+}
+
+struct ClusterShards: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "shards",
+        abstract: "List the shards: their owners, their replicas, and which of them are behind.",
+        discussion: """
+            REPLICAS: `1 2 3` hold the shard; `+4` is being made; `-2` is to go. The directory, which knows all this, is listed \
+            as a shard; nodes in parentheses follow it without a vote.
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let report = ClusterOverview(try await cluster.withCluster { try await $0.status(timeout: cluster.limit) })
+        guard output.json else { return report.shardTable.print() }
+        for shard in report.shards { StandardOutput.json(shard) }
+    }
+}
+
+struct ClusterWait: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "wait",
+        abstract: "Wait until this many members are up.")
+
+    @Argument(help: "How many members.", transform: WholeNumber.option)
+    var members: Int
+
+    @Flag(help: "Also wait until every shard has an owner and all its replicas.")
+    var settled = false
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard members >= 1 else { throw ValidationError("a cluster has at least 1 member, not \(members).") }
+    }
+
+    func run() async throws {
+        let clock = ContinuousClock()
+        let end = clock.now + cluster.longLimit
+        let up = try await cluster.withCluster(within: cluster.longLimit) { cluster in
+            let up = try await cluster.waitFor(members: members, timeout: end - clock.now)
+            if settled { try await cluster.waitUntilSettled(timeout: end - clock.now) }
+            return up
+        }
+        guard output.json else { return StandardOutput.line("\(up) \(up == 1 ? "member is" : "members are") up") }
+        StandardOutput.json(["up": up])
+    }
+}
+
+struct ClusterMove: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "move",
+        abstract: "Make a node the owner of a shard.",
+        discussion: """
+            The node gets a replica of the shard first if it has none, catches up, and takes over; callers are not interrupted. \
+            The choice stays until another one is made: `any` in place of a node gives it back to the cluster.
+            """)
+
+    @Argument(help: ArgumentHelp("The shard, as in counter/7.", valueName: "shard"))
+    var shard: String
+
+    @Argument(help: ArgumentHelp("The node's number or name, or any.", valueName: "node"))
+    var node: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let clock = ContinuousClock()
+        let end = clock.now + cluster.longLimit
+        try await cluster.withCluster(within: cluster.longLimit) { cluster in
+            let map = try await cluster.clusterMap()
+            let group = try map.group(shard)
+            guard node != "any" else {
+                _ = try await cluster.change(.unpin(group: group), timeout: end - clock.now)
+                return show(owner: nil, "\(shard) is owned by whichever node suits the cluster")
+            }
+            let target = try map.node(node)
+            _ = try await cluster.change(.move(group: group, node: target.id), timeout: end - clock.now)
+            while clock.now < end {
+                if let shards = try? await cluster.status(timeout: .seconds(2)).shards,
+                    let state = shards.first(where: { $0.group == group }), state.owner == target.id
+                {
+                    return show(owner: target.id, "\(shard) is owned by node \(target.id) (\(target.name)) now")
+                }
+                try await clock.sleep(for: .milliseconds(50))
+            }
+            throw CommandFailure(
+                .unavailable, "timed-out",
+                "\(shard) is on its way to node \(target.id), but not there yet; it goes on. `holdfast cluster shards` shows how far it is."
+            )
+        }
+    }
+
+    private func show(owner: NodeID?, _ text: String) {
+        guard output.json else { return StandardOutput.line(text) }
+        StandardOutput.json(Moved(shard: shard, owner: owner?.rawValue))
+    }
+
+    private struct Moved: Encodable {
+        var shard: String
+        var owner: UInt32?
+    }
+}
+
+struct ClusterRemove: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove",
+        abstract: "Empty a node and take it out of the cluster.",
+        discussion: """
+            Its shards are copied to other nodes first, if there are any to take them; the node may be dead. Its number never comes \
+            back, and its journal is refused from then on: to join again, start with an empty folder.
+            """)
+
+    @Argument(help: ArgumentHelp("The node's number or name.", valueName: "node"))
+    var node: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let clock = ContinuousClock()
+        let end = clock.now + cluster.longLimit
+        try await cluster.withCluster(within: cluster.longLimit) { cluster in
+            let target = try await cluster.clusterMap().node(node)
+            try check(try await cluster.status(timeout: self.cluster.limit), target)
+            _ = try await cluster.change(.remove(node: target.id), timeout: end - clock.now)
+            while clock.now < end {
+                if let map = try? await cluster.clusterMap(timeout: .seconds(2)),
+                    map.members.first(where: { $0.id == target.id })?.status == .removed
+                {
+                    return show(target)
+                }
+                try await clock.sleep(for: .milliseconds(50))
+            }
+            throw CommandFailure(
+                .unavailable, "timed-out",
+                "node \(target.id) is being emptied; it goes on without this command. `holdfast cluster members` shows how far it is."
+            )
+        }
+    }
+
+    /// Without a majority, a shard can neither remove nor add members, so the removal would never end.
+    private func check(_ status: ClusterStatus, _ target: Member) throws {
+        let reachable = Set(status.members.filter(\.isReachable).map(\.node))
+        let stuck = status.shards.filter { shard in
+            shard.voters.contains(target.id) && 2 * shard.voters.count(where: reachable.contains) <= shard.voters.count
+        }
+        guard !stuck.isEmpty else { return }
+        let names =
+            stuck.prefix(5).map(\.shard).joined(separator: ", ")
+            + (stuck.count > 5 ? " and \(stuck.count - 5) more" : "")
+        let away = Set(stuck.flatMap(\.voters)).subtracting(reachable).sorted().map { "node \($0)" }.joined(
+            separator: ", ")
+        throw CommandFailure(
+            .unavailable, "no-majority",
+            "node \(target.id) cannot be removed: \(names) \(stuck.count == 1 ? "has" : "have") lost the majority of the replicas (\(away) cannot be "
+                + "reached), and no change of members can be agreed on without it; nothing was done. Start those nodes again. If their disks are lost, "
+                + "make a backup of a node that is left (`journal backup`) and restore it as a new cluster (`journal restore`)."
+        )
+    }
+
+    private func show(_ member: Member) {
+        guard output.json else {
+            return StandardOutput.line("node \(member.id) (\(member.name)) has been emptied and removed")
+        }
+        StandardOutput.json(Removed(node: member.id.rawValue, name: member.name))
+    }
+
+    private struct Removed: Encodable {
+        var node: UInt32
+        var name: String
+    }
+}
+
+struct ClusterFinalize: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "finalize",
+        abstract: "Let the cluster write this version's formats, once every member runs it.",
+        discussion: """
+            After a rolling upgrade the cluster goes on writing what the older program reads, so that a node can go back to it. Finalizing ends \
+            that: every member must be up and run this version, and older programs are refused from then on.
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let floor = FormatVersion.newest
+        try await cluster.withCluster { cluster in
+            _ = try await cluster.change(.finalizeFormat(floor: floor), timeout: self.cluster.limit)
+        }
+        guard !output.json else { return StandardOutput.json(FinalizedFormat(format: floor)) }
+        StandardOutput.line("the cluster runs on format \(floor); older programs are refused from now on")
+    }
+}
+
+struct ClusterErasures: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "erasures",
+        abstract: "Write down what was erased, so that a restored backup forgets it too.",
+        discussion: """
+            A backup from before an erasure still has what was erased since. Keep a newer list beside your backups, away from the cluster, and give \
+            it to `journal restore --erasures`.
+
+            The file names no entity: it has keyed hashes of their ids, and the keys. Anybody who has it can try out ids, so only its owner may read it.
+            """)
+
+    @Option(
+        help: ArgumentHelp("The file to write; one that is there is replaced.", valueName: "file"), completion: .file())
+    var to: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let timeout = cluster.limit
+        let list = try await cluster.withCluster { try await $0.erasures(timeout: timeout) }
+        try DurableFile.replace(try JSON.encode(list) + [UInt8(ascii: "\n")], at: to, mode: 0o600)
+        guard !output.json else {
+            return StandardOutput.json(Written(erasures: list.count, shards: list.shards.count, file: to))
+        }
+        StandardOutput.line("\(to): \(list.count) \(list.count == 1 ? "erasure" : "erasures")")
+    }
+
+    private struct Written: Encodable {
+        var erasures: Int
+        var shards: Int
+        var file: String
+    }
+}
+
+/// The output for people.
+extension ClusterOverview {
+    var summary: [String] {
+        let up = members.count { $0.status == "up" }
+        // Without the directory, which is not a shard of entities.
+        let owned = shards.count { $0.owner != nil && $0.shard != "directory" }
+        let count = shards.count { $0.shard != "directory" }
+        let timers = heldTimers.map {
+            [
+                "timers       \($0.count) held since the restore, the oldest due at \($0.since): `\(Program.current.name) timers release` lets them go on"
+            ]
+        }
+        return [
+            "cluster      \(cluster)",
+            "members      \(members.count { $0.status != "removed" }), \(up) up",
+            "shards       \(count), \(owned == count ? "all" : "\(owned)") with an owner",
+            "coordinator  node \(coordinator)",
+            "settled      \(settled ? "yes" : "no: replicas are being made or moved, or nodes are missing")",
+        ] + (timers ?? [])
+    }
+
+    var memberTable: TextTable {
+        var table = TextTable(
+            ("NODE", .right), ("NAME", .left), ("ADDRESS", .left), ("STATUS", .left), ("OWNS", .right),
+            ("REPLICAS", .right))
+        table.style("STATUS") { $0 == "up" ? .green : $0.hasPrefix("down") || $0.hasSuffix("silent") ? .red : .yellow }
+        for member in members {
+            let isSilent = !member.reachable && member.status != "removed" && member.status != "down"
+            table.add(
+                "\(member.node)", member.name, member.address, member.status + (isSilent ? ", silent" : ""),
+                "\(member.owns)", "\(member.replicas)")
+        }
+        return table
+    }
+
+    var shardTable: TextTable {
+        var table = TextTable(
+            ("SHARD", .left), ("OWNER", .right), ("REPLICAS", .left), ("COMMIT", .right), ("TERM", .right),
+            ("BEHIND", .left))
+        table.style("OWNER") { $0 == "none" ? .red : nil }
+        table.style("BEHIND") { _ in .yellow }
+        for shard in shards {
+            table.add(
+                shard.shard, shard.owner.map { "\($0)" } ?? "none", shard.replicaText,
+                shard.commit.map { "\($0)" } ?? "?", shard.term.map { "\($0)" } ?? "?", shard.behindText)
+        }
+        return table
+    }
+}
+
+extension ClusterOverview.ShardLine {
+    /// `1 2 3`; `1 2 +3` while 3 is being added; `1 2 -4` while 4 is being removed.
+    var replicaText: String {
+        var parts = voters.map { wanted.contains($0) || wanted.isEmpty ? "\($0)" : "-\($0)" }
+        // Nodes that do not vote in the directory are its learners permanently.
+        parts += learners.map { shard == "directory" ? "(\($0))" : "+\($0)" }
+        return parts.joined(separator: " ")
+    }
+
+    var behindText: String {
+        behind.sorted { (UInt32($0.key) ?? 0) < (UInt32($1.key) ?? 0) }
+            .map { "node \($0.key) by \($0.value)" }.joined(separator: ", ")
+    }
+}

@@ -1,0 +1,106 @@
+import ArgumentParser
+import HoldfastEntities
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+
+struct CounterCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "counter",
+        abstract: "Count with the built-in entity kind.",
+        subcommands: [CounterIncrement.self, CounterGet.self])
+}
+
+struct CounterIncrement: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "increment",
+        abstract: "Add to a counter and print its new value.",
+        discussion: """
+            The increment has a request id. Sent again with the same one, also by another process, it counts once, and prints what \
+            it printed first. An id is remembered for at least ten minutes, and for as long as it is among the last 100,000 of its shard.
+            """)
+
+    @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    var id: String
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("How much to add; may be negative.", valueName: "n"),
+        transform: WholeNumber.option)
+    var by: Int64 = 1
+
+    @Option(
+        help: ArgumentHelp(
+            "Any text of 1 to 255 bytes that names this very increment; made up without it.", valueName: "id"))
+    var requestID: String?
+
+    @OptionGroup var expectation: Expectation
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let entity = try EntityID(id)
+        // Made once, before the first attempt, so that every retry is the same increment.
+        let request = requestID ?? UniqueID.random().description
+        do {
+            let receipt = try await cluster.withCluster { cluster in
+                let counters = try await cluster.entities(Counter.self, timeout: self.cluster.limit)
+                return try await counters[entity].send(
+                    Counter.Increment(by: by), requestID: request, ifRevision: expectation.revision)
+            }
+            show(receipt, request)
+        } catch let error as CommandError<Counter.Overflow> {
+            throw CommandFailure(error, requestID: request)
+        } catch let failure as Failure {
+            throw CommandFailure(failure, requestID: request)
+        }
+    }
+
+    private func show(_ receipt: Receipt<Int64>, _ request: String) {
+        guard output.json else { return StandardOutput.line("\(receipt.reply)") }
+        StandardOutput.json(
+            Incremented(
+                entity: id, value: receipt.reply, requestID: request,
+                receipt: ReceiptLine(receipt)))
+    }
+
+    private struct Incremented: Encodable {
+        var entity: String
+        var value: Int64
+        var requestID: String
+        var receipt: ReceiptLine
+    }
+}
+
+struct CounterGet: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "get",
+        abstract: "Print a counter's value.",
+        discussion: "A counter that nobody has touched is 0.")
+
+    @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    var id: String
+
+    @Option(help: "linearizable: every increment answered before; local: what one replica has applied, possibly old.")
+    var consistency = ReadConsistency.linearizable
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let entity = try EntityID(id)
+        try await cluster.withCluster { cluster in
+            let counters = try await cluster.entities(Counter.self, timeout: self.cluster.limit)
+            let (counter, revision) = try await counters[entity].state(
+                consistency: consistency)
+            guard output.json else { return StandardOutput.line("\(counter.balance)") }
+            StandardOutput.json(Value(entity: id, value: counter.balance, revision: revision))
+        }
+    }
+
+    private struct Value: Encodable {
+        var entity: String
+        var value: Int64
+        var revision: UInt64
+    }
+}

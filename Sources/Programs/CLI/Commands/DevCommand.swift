@@ -1,0 +1,356 @@
+import ArgumentParser
+import Foundation
+import HoldfastNode
+import HoldfastOperations
+import HoldfastProcesses
+
+struct DevCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "dev",
+        abstract: "Run a local cluster of this program that follows its sources.",
+        discussion: """
+            Each node has HTTP and a dashboard. When a file under Sources is saved, the program is built with `swift build`, and the nodes are restarted one by \
+            one: what they hold stays, and callers go on. What does not build changes nothing. Ctrl-C ends it all.
+            """)
+
+    private static let nodesMax = 9
+
+    @Option(help: "How many nodes, 1 to \(nodesMax).", transform: WholeNumber.option)
+    var nodes = 3
+
+    @Option(
+        help: ArgumentHelp(
+            "Where to keep journals and logs, for the next time as well. Default: a folder that is deleted in the end.",
+            valueName: "dir"),
+        completion: .directory)
+    var data: String?
+
+    @Option(
+        help: "Where the first node listens on 127.0.0.1; the others have the next ports, and HTTP has those 80 above.",
+        transform: WholeNumber.option)
+    var port = 7_400
+
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard (1...Self.nodesMax).contains(nodes) else {
+            throw ValidationError("--nodes must be 1 to \(Self.nodesMax), not \(nodes).")
+        }
+        guard (1...65_000).contains(port) else { throw ValidationError("--port must be 1 to 65000, not \(port).") }
+    }
+
+    func run() async throws {
+        for port in (port..<port + nodes).flatMap({ [$0, $0 + DevNodes.httpOffset] }) where !FreePorts.isFree(port) {
+            throw CommandFailure(
+                .unavailable, "port-in-use",
+                "port \(port) of 127.0.0.1 is in use: end what listens there, or name other ones with --port")
+        }
+        let program = Program.current.name
+        let temporary =
+            data == nil
+            ? try DurableFile.makeTemporaryFolder("\(program)-dev", otherwise: "Name another one with --data.") : nil
+        let folder = temporary?.path ?? URL(fileURLWithPath: data ?? "").standardizedFileURL.path
+        try DurableFile.makeFolder(folder, otherwise: "Name another one with --data.")
+        let executable = ownExecutable()
+        let cluster = DevNodes(executable: executable, folder: folder, count: nodes, firstPort: port)
+        let run = DevRun(
+            program: program, nodes: cluster, package: SourcePackage(of: executable), folder: folder,
+            stage: DemoStage(isJSON: output.json))
+        do {
+            try await Interruption.run(exitCode: 0) {
+                try await run.follow()
+            } end: {
+                await cluster.stop()
+                temporary?.delete()
+            }
+        } catch let error as ChildError {
+            throw CommandFailure(.unavailable, "dev", error.description)
+        }
+    }
+}
+
+/// Watches the sources of `dev`: builds after each change, and restarts the nodes with the result.
+struct DevRun: Sendable {
+    let program: String
+    let nodes: DevNodes
+    let package: SourcePackage?
+    let folder: String
+    let stage: DemoStage
+
+    private static let pause = Duration.milliseconds(200)
+
+    /// Runs until cancelled.
+    func follow() async throws {
+        // Read before the start, so that changes during it are noticed.
+        var built = package?.sources ?? [:]
+        var running = package?.program
+        // The program is older than the sources, so build it first.
+        if let program = running?.modified, built.values.contains(where: { ($0.modified ?? program) > program }) {
+            built = [:]
+        }
+        try await nodes.start()
+        await greet()
+        while true {
+            try await Task.sleep(for: Self.pause)
+            for line in await nodes.revive() { stage.show(line, Happening(step: "ended", message: line)) }
+            guard let package else { continue }
+            let sources = package.sources
+            guard sources != built else { continue }
+            // Editors may save several files one after the other.
+            try await Task.sleep(for: Self.pause)
+            guard package.sources == sources else { continue }
+            let isBuilt = try await build(package, changed: Self.changes(from: built, to: sources))
+            built = sources
+            // If files changed during the build, build again first.
+            guard isBuilt, package.sources == sources else { continue }
+            if running != nil, running == package.program {
+                stage.show("The program is the same: the nodes go on.", Happening(step: "same"))
+            } else {
+                running = try await restart() ? package.program : nil
+            }
+        }
+    }
+
+    private func greet() async {
+        let places = nodes.dashboards
+        let serve = places.count == 1 ? "A node of \(program) serves" : "\(places.count) nodes of \(program) serve"
+        let watch =
+            package.map { "Save a file in \($0.folder)/Sources, and they run it." }
+            ?? "\(program) lies in no package: there are no sources to follow."
+        stage.show(
+            "\(serve), with a dashboard at \(places.joined(separator: " "))\nJournals and logs: \(folder)\n\(watch) Ctrl-C ends it all.",
+            Happening(step: "ready", dashboards: places, processes: await nodes.processes, folder: folder))
+    }
+
+    private func build(_ package: SourcePackage, changed: [String]) async throws -> Bool {
+        let names = changed.count > 3 ? "\(changed.count) files" : changed.joined(separator: ", ")
+        stage.show("Building: \(names) changed.", Happening(step: "building", changed: changed))
+        guard let errors = try await nodes.build(package, errorFile: folder + "/build.log") else { return true }
+        stage.show(
+            "\(errors)\nThat does not build: the nodes go on as they are.",
+            Happening(step: "build-failed", message: errors))
+        return false
+    }
+
+    private func restart() async throws -> Bool {
+        do {
+            try await nodes.restart { name, duration in
+                let milliseconds = Int(duration.seconds * 1_000)
+                stage.show(
+                    "  \(name) runs the new program, after \(milliseconds) ms",
+                    Happening(step: "restarted", node: name, milliseconds: milliseconds))
+            }
+            stage.show("Every node runs the new program.", Happening(step: "done"))
+            return true
+        } catch let error as CancellationError {
+            throw error
+        } catch {
+            stage.show(
+                "\(error)\nThe other nodes are left as they are. Save a change to try again.",
+                Happening(step: "restart-failed", message: "\(error)"))
+            return false
+        }
+    }
+
+    private static func changes(from old: [String: SourcePackage.Stamp], to new: [String: SourcePackage.Stamp])
+        -> [String]
+    {
+        Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted()
+    }
+
+    private struct Happening: Encodable {
+        var step: String
+        var message: String?
+        var changed: [String]?
+        var node: String?
+        var milliseconds: Int?
+        var dashboards: [String]?
+        var processes: [Int32]?
+        var folder: String?
+    }
+}
+
+/// The nodes of `dev`, with their addresses and folders, as long as the command runs.
+actor DevNodes {
+    static let httpOffset = 80
+    /// Long, as a new version may have to rebuild many states.
+    private static let patience = Duration.seconds(60)
+    private static let settlingTime = Duration.seconds(5)
+
+    private let launches: [ChildNode.Launch]
+    private var nodes: [ChildNode] = []
+    private var building: ChildProcess?
+    /// Processes whose end has been reported.
+    private var told: Set<Int32> = []
+    private var isEnding = false
+
+    init(executable: String, folder: String, count: Int, firstPort: Int) {
+        let addresses = (0..<count).map { "127.0.0.1:\(firstPort + $0)" }
+        launches = (0..<count).map { offset in
+            var launch = ChildNode.Launch(
+                executable: executable, data: "\(folder)/node-\(offset + 1)", port: firstPort + offset,
+                httpPort: firstPort + offset + Self.httpOffset, seeds: addresses,
+                name: "node-\(offset + 1)")
+            launch.extraArguments = ["--found"]
+            return launch
+        }
+    }
+
+    nonisolated var dashboards: [String] { launches.map { "http://127.0.0.1:\($0.httpPort ?? 0)/" } }
+    var processes: [Int32] { nodes.map(\.pid) }
+
+    /// Starts all nodes and waits until they serve.
+    func start() async throws {
+        nodes = try launches.map { try ChildNode.start($0) }
+        for node in nodes { try await node.waitUntilReady(timeout: Self.patience) }
+        try await waitUntilWhole()
+    }
+
+    /// Waits until the cluster survives the loss of any node, if it has more than two.
+    ///
+    /// Limited in time, as shards of kinds that the program no longer has may never settle.
+    private func waitUntilWhole() async throws {
+        let cluster = try await Cluster.connect(to: launches.map(\.address), timeout: Self.patience, logger: .silent)
+        do {
+            try await cluster.waitFor(members: launches.count, timeout: Self.patience)
+            try? await cluster.waitUntilSettled(timeout: Self.settlingTime)
+            await cluster.close()
+        } catch {
+            await cluster.close()
+            throw error
+        }
+    }
+
+    /// Restarts one node after the other, beginning with those that do not serve.
+    /// - Parameter body: called for each node that serves again.
+    /// - Throws: if the first node does not come back; the others keep the old program.
+    func restart(_ body: @Sendable (_ name: String, _ after: Duration) -> Void) async throws {
+        let isServing = nodes.map { $0.isReady && $0.process.exit == nil }
+        for position in nodes.indices.filter({ !isServing[$0] }) + nodes.indices.filter({ isServing[$0] }) {
+            let start = ContinuousClock.now
+            await nodes[position].stop()
+            try startAgain(position)
+            do {
+                try await nodes[position].waitUntilReady(timeout: Self.patience)
+                try await waitUntilWhole()
+            } catch {
+                told.insert(nodes[position].pid)
+                throw error
+            }
+            body(launches[position].name, ContinuousClock.now - start)
+        }
+    }
+
+    private func startAgain(_ position: Int) throws {
+        guard !isEnding else { throw CancellationError() }
+        nodes[position] = try ChildNode.start(launches[position])
+    }
+
+    /// Restarts nodes that have ended by themselves, except those that never served: they need another program.
+    /// - Returns: messages to show.
+    func revive() -> [String] {
+        guard !isEnding else { return [] }
+        return nodes.indices.compactMap { position in
+            let node = nodes[position]
+            guard let exit = node.process.exit, told.insert(node.pid).inserted else { return nil }
+            let end = "\(node.launch.name) has ended with \(exit)"
+            guard node.isReady else {
+                return
+                    "\(end) before it served. It is started again after the next build. The end of its log:\n\(node.endOfLog())"
+            }
+            do { try startAgain(position) } catch { return "\(end), and does not start again: \(error)" }
+            return "\(end), and is started again. The end of its log:\n\(node.endOfLog())"
+        }
+    }
+
+    /// Runs a build.
+    /// - Returns: the compiler's messages, if it fails.
+    func build(_ package: SourcePackage, errorFile: String) async throws -> String? {
+        try? FileManager.default.removeItem(atPath: errorFile)
+        let build: ChildProcess
+        do { build = try package.build(errorFile: errorFile) } catch { return error.description }
+        building = build
+        while build.exit == nil { try await Task.sleep(for: .milliseconds(20)) }
+        building = nil
+        return build.exit == .code(0) ? nil : Self.errors(of: build, errorFile)
+    }
+
+    private static func errors(of build: ChildProcess, _ errorFile: String) -> String {
+        var text = build.output
+        // The compiler writes to standard output, the package manager to standard error.
+        if !text.contains("error:") { text = ((try? String(contentsOfFile: errorFile, encoding: .utf8)) ?? "") + text }
+        let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+        // Without progress lines.
+        return lines.filter { $0.prefixMatch(of: #/\[\d+/\d+\] /#) == nil }.joined(separator: "\n").trimmingCharacters(
+            in: .newlines)
+    }
+
+    /// Ends everything, including a build.
+    func stop() async {
+        isEnding = true
+        building?.signal(SIGINT, isForGroup: true)
+        await withTaskGroup(of: Void.self) { group in
+            for node in nodes where node.process.exit == nil { group.addTask { await node.stop() } }
+        }
+        if await building?.waitForExit(timeout: .seconds(5)) == nil { building?.signal(SIGKILL, isForGroup: true) }
+    }
+}
+
+/// The package of a program: its sources, and how to build it.
+struct SourcePackage: Sendable {
+    let folder: String
+    private let executable: String
+
+    /// Detects changes of a file.
+    struct Stamp: Hashable {
+        private var number: Int?
+        private var size: UInt64?
+        var modified: Date?
+
+        fileprivate init(_ attributes: [FileAttributeKey: Any]) {
+            number = attributes[.systemFileNumber] as? Int
+            size = (attributes[.size] as? NSNumber)?.uint64Value
+            modified = attributes[.modificationDate] as? Date
+        }
+    }
+
+    /// Nil for a program outside of a package, such as an installed one.
+    init?(of executable: String) {
+        var folder = URL(fileURLWithPath: executable).deletingLastPathComponent()
+        while !FileManager.default.fileExists(atPath: folder.path + "/Package.swift") {
+            guard folder.path != "/" else { return nil }
+            folder.deleteLastPathComponent()
+        }
+        (self.folder, self.executable) = (folder.path, executable)
+    }
+
+    /// The program's file after the last build.
+    var program: Stamp? { stamp(executable) }
+
+    /// The files that a build depends on: those under `Sources`, and the manifest. Without editors' temporary files and
+    /// other packages.
+    var sources: [String: Stamp] {
+        var sources = ["Package.swift": stamp(folder + "/Package.swift")].compactMapValues { $0 }
+        guard let files = FileManager.default.enumerator(atPath: folder + "/Sources") else { return sources }
+        while let path = files.nextObject() as? String {
+            let name = path.split(separator: "/").last ?? ""
+            guard !name.hasPrefix("."), !name.hasSuffix("~"), let attributes = files.fileAttributes else { continue }
+            guard attributes[.type] as? FileAttributeType != .typeDirectory else { continue }
+            sources["Sources/" + path] = Stamp(attributes)
+        }
+        return sources
+    }
+
+    private func stamp(_ path: String) -> Stamp? {
+        (try? FileManager.default.attributesOfItem(atPath: path)).map(Stamp.init)
+    }
+
+    /// Runs `swift build` with the configuration that the program was built with.
+    func build(errorFile: String) throws(ChildError) -> ChildProcess {
+        let file = URL(fileURLWithPath: executable)
+        var arguments = ["build", "--package-path", folder, "--product", file.lastPathComponent]
+        if file.deletingLastPathComponent().lastPathComponent == "release" { arguments += ["-c", "release"] }
+        return try ChildProcess.start(
+            ChildProcess.Launch(executable: "swift", arguments: arguments, errorFile: errorFile))
+    }
+}

@@ -1,0 +1,437 @@
+public import ArgumentParser
+import HoldfastEngine
+public import HoldfastEntities
+import HoldfastGateway
+import HoldfastJSON
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+
+struct EntityGroup: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "entity",
+        abstract: "Send a command to an entity of any kind, ask it, or read its state, as JSON; list those there are.",
+        subcommands: [
+            EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityTimers.self, EntityRemake.self,
+            EntityErase.self,
+        ])
+}
+
+struct EntitySend: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "send",
+        abstract: "Send an entity a command and print its reply.",
+        discussion: """
+            For example: entity send counter alice increment '{"by": 10}'. The command has a request id. Sent again with the same one, also by \
+            another process, it takes effect once, and its first reply is printed. An id is remembered for at least ten minutes, and for as long as \
+            it is among the last 100,000 of its shard.
+            """)
+
+    @OptionGroup var place: EntityPlace
+
+    @Argument(help: ArgumentHelp("The command's name.", valueName: "command"))
+    var name: String
+
+    @Argument(help: ArgumentHelp("The command as JSON.", valueName: "json"))
+    var payload = "{}"
+
+    @Option(
+        help: ArgumentHelp(
+            "Any text of 1 to 255 bytes that names this very command; made up without it.", valueName: "id"))
+    var requestID: String?
+
+    @OptionGroup var expectation: Expectation
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        // Made once, before the first attempt, so that every retry is the same command.
+        let request = requestID ?? UniqueID.random().description
+        let receipt = try await cluster.withCluster { cluster in
+            try await RawEntity(cluster, place.kind, place.id, timeout: self.cluster.limit)
+                .send(name, payload, requestID: request, ifRevision: expectation.revision)
+        }
+        guard output.json else { return StandardOutput.line(String(decoding: receipt.reply, as: UTF8.self)) }
+        StandardOutput.json(
+            Sent(
+                kind: place.kind, entity: place.id, reply: JSONText(checked: receipt.reply), requestID: request,
+                receipt: ReceiptLine(receipt)))
+    }
+
+    private struct Sent: Encodable {
+        var kind: String
+        var entity: String
+        var reply: JSONText
+        var requestID: String
+        var receipt: ReceiptLine
+    }
+}
+
+struct EntityAsk: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "ask",
+        abstract: "Ask an entity a query and print its reply.",
+        discussion: "For example: entity ask counter alice balance. A query changes nothing and is never recorded.")
+
+    @OptionGroup var place: EntityPlace
+
+    @Argument(help: ArgumentHelp("The query's name.", valueName: "query"))
+    var name: String
+
+    @Argument(help: ArgumentHelp("The query as JSON.", valueName: "json"))
+    var payload = "{}"
+
+    @Option(help: "linearizable: everything answered before; local: what one replica has applied, possibly old.")
+    var consistency = ReadConsistency.linearizable
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let (reply, revision) = try await cluster.withCluster { cluster in
+            try await RawEntity(cluster, place.kind, place.id, timeout: self.cluster.limit).ask(
+                name, payload, consistency)
+        }
+        guard output.json else { return StandardOutput.line(String(decoding: reply, as: UTF8.self)) }
+        StandardOutput.json(
+            Asked(kind: place.kind, entity: place.id, reply: JSONText(checked: reply), revision: revision))
+    }
+
+    private struct Asked: Encodable {
+        var kind: String
+        var entity: String
+        var reply: JSONText
+        var revision: UInt64
+    }
+}
+
+struct EntityGet: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "get",
+        abstract: "Print an entity's state.",
+        discussion: "An entity that nobody has touched has its kind's first state, at revision 0.")
+
+    @OptionGroup var place: EntityPlace
+
+    @Option(help: "linearizable: everything answered before; local: what one replica has applied, possibly old.")
+    var consistency = ReadConsistency.linearizable
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let (state, revision) = try await cluster.withCluster { cluster in
+            try await RawEntity(cluster, place.kind, place.id, timeout: self.cluster.limit).state(consistency)
+        }
+        guard output.json else { return StandardOutput.line(String(decoding: state, as: UTF8.self)) }
+        StandardOutput.json(
+            Shown(kind: place.kind, entity: place.id, state: JSONText(checked: state), revision: revision))
+    }
+
+    private struct Shown: Encodable {
+        var kind: String
+        var entity: String
+        var state: JSONText
+        var revision: UInt64
+    }
+}
+
+struct EntityListing: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List the entities of a kind that something has happened to.",
+        discussion: """
+            One a line, with tabs between: id, revision, state. They come shard by shard, each as fresh as its shard, and in a shard by the bytes of \
+            their ids. For example: entity list account --where "state->>'balance' < 10".
+            """)
+
+    @Argument(help: "The entities' kind, as in counter.")
+    var kind: String
+
+    @Option(help: ArgumentHelp("Only ids that begin with this.", valueName: "text"))
+    var prefix = ""
+
+    @Option(
+        name: .customLong("where"),
+        help: ArgumentHelp("Only if this SQLite expression over id, revision and state holds.", valueName: "expression")
+    )
+    var condition = ""
+
+    @Option(help: ArgumentHelp("Entities at most; all without it.", valueName: "n"), transform: WholeNumber.option)
+    var limit: Int?
+
+    @Option(help: ArgumentHelp("Go on where a list with --limit ended: what it gave as next.", valueName: "cursor"))
+    var after: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    /// Entities in one request.
+    private static let pageLimit = 1_024
+
+    func validate() throws {
+        guard limit ?? 1 >= 1 else { throw ValidationError("--limit is \(limit!); it must be at least 1.") }
+    }
+
+    func run() async throws {
+        let next = try await cluster.withCluster { cluster in
+            let timeout = self.cluster.limit
+            let questions = try await cluster.questions(about: kind, timeout: timeout)
+            var wish = ListWish(prefix: prefix, condition: condition, after: after)
+            var left = limit ?? .max
+            while true {
+                let page = try await questions.list(wish, limit: min(left, Self.pageLimit))
+                for entity in page.entities { show(entity) }
+                left -= page.entities.count
+                wish.after = page.next
+                guard page.next != nil, left > 0 else { return page.next }
+            }
+        }
+        guard limit != nil else { return }
+        if output.json {
+            StandardOutput.json(Next(next: next))
+        } else if let next, StandardError.isTerminal {
+            StandardError.line("There are more: --after \(next)")
+        }
+    }
+
+    private func show(_ entity: ListedEntity) {
+        guard !output.json else { return StandardOutput.json(entity) }
+        let state = entity.state?.description ?? "null"
+        StandardOutput.line("\(Printable.text(entity.id))\t\(entity.revision)\t\(state)")
+    }
+
+    /// The last line of a list with a limit.
+    private struct Next: Encodable {
+        var next: String?
+
+        private enum CodingKeys: CodingKey { case next }
+
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            try container.encode(next, forKey: .next)
+        }
+    }
+}
+
+struct EntityTimers: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "timers",
+        abstract: "List an entity's timers, or cancel one.",
+        discussion: "One a line, with tabs between: name, when it is due, the command that it sends.")
+
+    @OptionGroup var place: EntityPlace
+
+    @Option(help: ArgumentHelp("Take back the timer of this name.", valueName: "name"))
+    var cancel: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let timeout = cluster.limit
+        let timers = try await cluster.withCluster { cluster in
+            let questions = try await cluster.questions(about: place.kind, timeout: timeout)
+            let found = try await questions.timers(of: place.id, cancelling: cancel)
+            return cancel == nil ? found.map { WorkDocument($0.shard, $0.work) } : []
+        }
+        for timer in timers {
+            guard !output.json else {
+                StandardOutput.json(timer)
+                continue
+            }
+            StandardOutput.line(
+                [timer.name, timer.due, timer.command].map { Printable.text($0 ?? "") }.joined(separator: "\t"))
+        }
+    }
+}
+
+struct EntityRemake: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remake",
+        abstract: "Make the states of a kind, or of one entity, again from their events, on every node.",
+        discussion: """
+            For a state that is wrong while its events are right: the way out of a quarantine whose cause was the state. Events are not changed. An entity \
+            whose events are trimmed keeps its state.
+            """)
+
+    @Argument(help: "The entity's kind, as in counter.")
+    var kind: String
+
+    @Argument(help: ArgumentHelp("The entity. Without it: all of the kind.", valueName: "id"))
+    var id: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let (kind, id, timeout) = (kind, id, cluster.limit)
+        let document = try await cluster.withCluster {
+            RemakeDocument(kind, try await $0.remake(id, of: kind, timeout: timeout))
+        }
+        guard !output.json else { return StandardOutput.json(document) }
+        let nodes = document.nodes.map { "\($0)" }.joined(separator: " ")
+        StandardOutput.line(
+            "\(document.entities) \(document.entities == 1 ? "state" : "states") made again on \(document.nodes.count == 1 ? "node" : "nodes") \(nodes)"
+        )
+        for pending in document.pending {
+            StandardOutput.line("node \(pending.node) \(Printable.text(pending.reason))")
+        }
+    }
+}
+
+struct EntityErase: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "erase",
+        abstract: "Forget an entity everywhere: its state, its events, its id.",
+        discussion: """
+            Afterwards it is as if nobody had touched it; its revisions go on, so that nobody takes it for the old one. What other entities' events say of \
+            it stays, as do backups made before. Nodes that are away wipe their journals when they are back: the receipt says which.
+            """)
+
+    @OptionGroup var place: EntityPlace
+
+    @Flag(help: "Do it. Without this nothing happens.")
+    var yes = false
+
+    @Flag(help: "Wait until nothing of it is left on any node.")
+    var wait = false
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard yes else {
+            throw ValidationError(
+                "what is erased cannot be brought back; add --yes to erase \(place.kind)/\(place.id).")
+        }
+    }
+
+    func run() async throws {
+        let timeout = cluster.limit
+        let document = try await cluster.withCluster { cluster in
+            let questions = try await cluster.questions(about: place.kind, timeout: timeout)
+            return try await ErasureDocument(
+                erasing: place.id, by: questions, patience: wait ? self.cluster.longLimit : .seconds(2))
+        }
+        if output.json {
+            StandardOutput.json(document)
+        } else {
+            let receipt = document.receipt
+            let nodes = document.clean.map { "\($0)" }.joined(separator: " ")
+            StandardOutput.line(
+                "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
+                    + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)"))
+            for pending in document.pending { StandardOutput.line("node \(pending.node): \(pending.reason)") }
+        }
+        guard !wait || document.pending.isEmpty else {
+            throw CommandFailure(
+                .unavailable, "timed-out",
+                "it is erased, and some journals are not clean yet; they will be when their nodes are back.")
+        }
+    }
+}
+
+/// Selects an entity.
+struct EntityPlace: ParsableArguments {
+    @Argument(help: "The entity's kind, as in counter.")
+    var kind: String
+
+    @Argument(help: ArgumentHelp("The entity: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    var id: String
+}
+
+/// The revision that a command expects.
+struct Expectation: ParsableArguments {
+    @Option(
+        name: .customLong("if-revision"),
+        help: ArgumentHelp(
+            "Only if the entity is at this revision: if it has moved on, nothing happens, and the exit code is 65.",
+            valueName: "revision"),
+        transform: WholeNumber.option)
+    var revision: UInt64?
+}
+
+extension ReadConsistency: ExpressibleByArgument {}
+
+/// An entity of any kind, used with JSON.
+struct RawEntity {
+    private let cluster: Cluster
+    private let kind: String
+    private let id: [UInt8]
+    private let timeout: Duration
+
+    init(_ cluster: Cluster, _ kind: String, _ id: String, timeout: Duration) throws(Failure) {
+        self.cluster = cluster
+        self.kind = kind
+        self.id = try EntityID(id).bytes
+        self.timeout = timeout
+    }
+
+    /// - Parameters:
+    ///   - payload: the command as JSON.
+    ///   - requestID: the same for every retry.
+    ///   - revision: nothing happens if the entity is at another one.
+    func send(_ name: String, _ payload: String, requestID: String, ifRevision revision: UInt64? = nil)
+        async throws(CommandFailure) -> Receipt<[UInt8]>
+    {
+        let request: RequestID
+        do throws(Failure) { request = try RequestID(key: requestID) } catch {
+            throw CommandFailure(error, requestID: requestID)
+        }
+        let command = EntityCommand(
+            kind: kind, entity: id, name: name, payload: Array(payload.utf8), request: request,
+            expectedRevision: revision)
+        let response = await cluster.perform(.command(command), timeout: timeout)
+        switch CommandResponse(response, kind: kind) {
+        case .replied(let receipt): return receipt
+        case .refused(_, let message): throw CommandFailure(.refused, "refused", message, requestID: requestID)
+        case .notCommitted(let failure): throw CommandFailure(failure, requestID: requestID)
+        case .outcomeUnknown(let failure): throw CommandFailure(unknown: failure, requestID: requestID)
+        }
+    }
+
+    /// The state as JSON.
+    func state(_ consistency: ReadConsistency) async throws(CommandFailure) -> (json: [UInt8], revision: UInt64) {
+        try await read("", [], consistency)
+    }
+
+    /// A query's reply as JSON.
+    func ask(_ name: String, _ payload: String, _ consistency: ReadConsistency) async throws(CommandFailure) -> (
+        json: [UInt8], revision: UInt64
+    ) {
+        // An empty name asks for the state, and a payload with a question mark has the members of a URL.
+        guard !name.isEmpty, !payload.hasPrefix("?") else {
+            throw CommandFailure.usage("a query has a name, and JSON or nothing behind it")
+        }
+        return try await read(name, Array(payload.utf8), consistency)
+    }
+
+    private func read(
+        _ name: String, _ payload: [UInt8], _ consistency: ReadConsistency
+    ) async throws(CommandFailure) -> (json: [UInt8], revision: UInt64) {
+        let query = EntityQuery(
+            kind: kind, entity: id, name: name, payload: payload, consistency: consistency)
+        switch await cluster.perform(.query(query), timeout: timeout) {
+        case .answered(let answered): return (answered.value, answered.revision)
+        case .failed(let failure): throw CommandFailure(failure.failure)
+        case .committed, .refused, .document:
+            throw CommandFailure(Failure(.unreadableReply, "the node answered something else"))
+        }
+    }
+}
+
+/// A receipt for output.
+struct ReceiptLine: Encodable {
+    var shard: String
+    var index: UInt64
+    var term: UInt64
+    var revision: UInt64
+
+    init<Reply>(_ receipt: Receipt<Reply>) {
+        shard = receipt.shard.description
+        index = receipt.index.rawValue
+        term = receipt.term.rawValue
+        revision = receipt.revision
+    }
+}

@@ -1,0 +1,84 @@
+import ArgumentParser
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastNode
+
+struct KindsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "kinds",
+        abstract: "Show which version of each kind's code runs and serves where, and have one serve.",
+        subcommands: [KindsList.self, KindsActivate.self], defaultSubcommand: KindsList.self)
+}
+
+struct KindsList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "Show which version of each kind's code runs on which node, and serves which shards.",
+        discussion: """
+            Until a majority of a shard's nodes run a newer version, the old one goes on; then the newer one does, and older code decides and answers \
+            nothing there any more. Entities in quarantine have what the running code cannot read; they are listed with the reason once somebody has \
+            asked for them.
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let own = Dictionary(Program.current.kinds.map { ($0.kind, $0.version) }) { $1 }
+        let timeout = cluster.limit
+        let kinds = try await cluster.withCluster { try await KindDocument.all(of: $0, own: own, timeout: timeout) }
+        guard !output.json else { return kinds.forEach { StandardOutput.json($0) } }
+        var table = TextTable(("KIND", .left), ("THIS PROGRAM", .left), ("MEMBERS", .left), ("SHARDS", .left))
+        for kind in kinds {
+            table.add(
+                kind.kind, kind.program.map { "\($0)" } ?? "-",
+                Self.groups(kind.members.map { ($0.version, "\($0.node)") }),
+                Self.groups(kind.shards.map { ($0.version ?? 0, String($0.shard.dropFirst(kind.kind.count + 1))) }))
+        }
+        table.print()
+        for shard in kinds.flatMap(\.shards) {
+            if let problem = shard.problem { StandardOutput.line("\(shard.shard): \(problem)") }
+            for entity in shard.quarantined {
+                StandardOutput.line(
+                    "\(shard.shard): \(Printable.text(entity.id)) is in quarantine: \(Printable.text(entity.reason))")
+            }
+        }
+    }
+
+    /// `2 on 1 3, 1 on 2`: the newest version first.
+    private static func groups(_ found: [(version: UInt32, name: String)]) -> String {
+        let versions = Set(found.map(\.version)).sorted(by: >)
+        if versions.count == 1 { return "all \(name(versions[0]))" }
+        return versions.map { version in
+            "\(name(version)) on " + found.filter { $0.version == version }.map(\.name).joined(separator: " ")
+        }.joined(separator: ", ")
+    }
+
+    private static func name(_ version: UInt32) -> String { version == 0 ? "unknown" : "\(version)" }
+}
+
+struct KindsActivate: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "activate",
+        abstract: "Have a version of a kind's code serve its shards before most of their nodes run it.",
+        discussion: """
+            A rollout does this by itself once a majority of a shard's nodes run the new version. Do it by hand to go on while some nodes cannot be upgraded. \
+            Afterwards only nodes with that version, or a newer one, answer for the kind; there is no way back to an older one. If all of them are down, \
+            its commands and reads are refused until one is back.
+            """)
+
+    @Argument(help: "The kind, as in order.")
+    var kind: String
+
+    @Argument(help: "The version, as kinds shows it.", transform: WholeNumber.option)
+    var version: UInt32
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let (kind, version, timeout) = (kind, version, cluster.limit)
+        try await cluster.withCluster { try await $0.questions(about: kind, timeout: timeout).activate(version) }
+        if output.json { StandardOutput.json(ActivationDocument(kind: kind, version: version)) }
+    }
+}

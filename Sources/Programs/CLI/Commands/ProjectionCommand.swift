@@ -1,0 +1,95 @@
+import ArgumentParser
+import HoldfastGateway
+import HoldfastNode
+import HoldfastOperations
+
+struct ProjectionGroup: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "projection",
+        abstract: "Look after the read models of this program, in the folder where it keeps them.",
+        subcommands: [ProjectionList.self, ProjectionRebuild.self, ProjectionSkip.self])
+
+    /// The program's read models.
+    /// - Throws: 66 for an unknown name.
+    static func models(with name: String) async throws -> any ReadModelSet {
+        let models = Program.current.readModels
+        let names = try await models?.standings().map(\.name) ?? []
+        guard let models, names.contains(name) else {
+            let others = names.isEmpty ? "this program has none" : "there are: \(names.joined(separator: ", "))"
+            throw CommandFailure.noSuchThing("there is no read model “\(name)”; \(others)")
+        }
+        return models
+    }
+}
+
+struct ProjectionRebuild: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rebuild",
+        abstract: "Rebuild the rows of a read model from the first event.",
+        discussion:
+            "The process that writes it makes them in a second file. The old rows stay until the new ones have everything."
+    )
+
+    @Argument(help: "The projection's name, as `projection list` has it.")
+    var name: String
+
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        try await ProjectionGroup.models(with: name).rebuild(name)
+        guard !output.json else { return StandardOutput.json(["rebuilding": name]) }
+        StandardOutput.line("the rows of \(Printable.text(name)) are being rebuilt; the old ones stay until then")
+    }
+}
+
+struct ProjectionSkip: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "skip",
+        abstract: "Leave out the changes that a read model cannot apply and waits at.",
+        discussion:
+            "Prints them, one a line. What follows them is applied within ten seconds; a rebuild tries them again.")
+
+    @Argument(help: "The projection's name, as `projection list` has it.")
+    var name: String
+
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let stops = try await ProjectionGroup.models(with: name).skip(name)
+        guard !stops.isEmpty else {
+            throw CommandFailure.noSuchThing("\(name) waits at no change; nothing was skipped")
+        }
+        for stop in stops {
+            if output.json {
+                StandardOutput.json(stop)
+            } else {
+                StandardOutput.line(Printable.text("\(stop.kind)/\(stop.id)  \(stop.revision)  \(stop.error)"))
+            }
+        }
+    }
+}
+
+struct ProjectionList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List the read models, how many entries of the log each is behind, and what it waits at.")
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        guard let standings = try await Program.current.readModels?.standings(), !standings.isEmpty else { return }
+        let models = try await cluster.withCluster { cluster in
+            try await ReadModelDocument.list(standings, of: cluster, timeout: self.cluster.limit)
+        }
+        guard !output.json else { return models.forEach { StandardOutput.json($0) } }
+        var table = TextTable(
+            ("NAME", .left), ("VERSION", .right), ("BEHIND", .right), ("STATE", .left), ("FILE", .left))
+        for model in models {
+            table.add(
+                model.name, model.version.map(String.init) ?? "-", model.behind.map(String.init) ?? "-", model.state,
+                model.path)
+        }
+        table.print()
+    }
+}

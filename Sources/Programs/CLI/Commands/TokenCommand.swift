@@ -1,0 +1,207 @@
+import ArgumentParser
+import Foundation
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastJSON
+import HoldfastOperations
+
+struct TokenCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "token",
+        abstract: "Make, list and revoke the tokens of HTTP.",
+        discussion: """
+            The file holds names, roles and hashes; a token itself is shown once, when it is made. A node that was started with \
+            --http-tokens FILE takes up a changed file within seconds.
+            """,
+        subcommands: [TokenCreate.self, TokenList.self, TokenRevoke.self])
+}
+
+struct TokenOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The file of tokens; created if missing.", valueName: "file"))
+    var file = "tokens.json"
+
+    @OptionGroup var output: OutputOptions
+}
+
+struct TokenCreate: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Make a token, show it, and keep its hash.",
+        discussion: """
+            read: states, events, the cluster, metrics. write: commands to entities as well. operate: changes to the cluster as well.
+
+            --kind, --command and --prefix limit a token to some entities, each repeated as needed. It then asks for nothing else: lists, feeds and the \
+            outbox leave out the rest, and the cluster's state, metrics and operations are refused.
+            """)
+
+    @Argument(help: "A name for it, by which it can be revoked.")
+    var name: String
+
+    @Option(help: ArgumentHelp("read, write or operate.", valueName: "role"), transform: Self.parseRole)
+    var role: AccessRole
+
+    @Option(name: .customLong("kind"), help: ArgumentHelp("Only entities of this kind.", valueName: "kind"))
+    var kinds: [String] = []
+
+    @Option(
+        name: .customLong("command"), help: ArgumentHelp("Only this command, and what reads.", valueName: "command"))
+    var commands: [String] = []
+
+    @Option(
+        name: .customLong("prefix"), help: ArgumentHelp("Only entities whose ids begin with this.", valueName: "text"))
+    var prefixes: [String] = []
+
+    @OptionGroup var options: TokenOptions
+
+    func validate() throws {
+        for name in kinds + commands where !StableName.isValid(name) {
+            throw ValidationError("“\(Printable.text(name))” is no name of a kind or command: \(StableName.rule).")
+        }
+        guard !prefixes.contains("") else { throw ValidationError("--prefix needs a text that ids begin with.") }
+    }
+
+    private var limits: AccessLimits {
+        func some(_ list: [String]) -> [String]? { list.isEmpty ? nil : list }
+        return AccessLimits(kinds: some(kinds), commands: some(commands), prefixes: some(prefixes))
+    }
+
+    func run() throws {
+        guard AccessTokens.nameBytes.contains(name.utf8.count) else {
+            throw CommandFailure.usage(
+                "the name of a token has \(AccessTokens.nameBytes.lowerBound) to \(AccessTokens.nameBytes.upperBound) bytes"
+            )
+        }
+        var token = ""
+        try TokenFile(path: options.file).change(orMake: true) { (tokens) throws(CommandFailure) in
+            guard let made = tokens.create(name: name, role: role, limits: limits, created: TokenFile.now) else {
+                throw CommandFailure.usage(
+                    "there is a token named “\(name)” in \(options.file) already; revoke it, or choose another name")
+            }
+            token = made
+        }
+        if options.output.json {
+            StandardOutput.json(Created(name: name, role: role, limits: limits.isEmpty ? nil : limits, token: token))
+        } else {
+            StandardOutput.line(token)
+        }
+    }
+
+    static func parseRole(_ text: String) throws -> AccessRole {
+        if let role = AccessRole(rawValue: text) { return role }
+        throw ValidationError("it must be \(AccessRole.allCases.map(\.rawValue).joined(separator: ", ")).")
+    }
+
+    private struct Created: Encodable {
+        var name: String
+        var role: AccessRole
+        var limits: AccessLimits?
+        var token: String
+    }
+}
+
+struct TokenList: ParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "Show names, roles and limits.")
+
+    @OptionGroup var options: TokenOptions
+
+    func run() throws {
+        let tokens = try TokenFile(path: options.file).read().tokens
+        if options.output.json {
+            for token in tokens {
+                StandardOutput.json(
+                    Listed(name: token.name, role: token.role, limits: token.limits, created: token.created))
+            }
+        } else {
+            var table = TextTable(("NAME", .left), ("ROLE", .left), ("CREATED", .left), ("ONLY", .left))
+            for token in tokens {
+                table.add(
+                    Printable.text(token.name), token.role.rawValue, token.created,
+                    Printable.text(Self.text(token.limits)))
+            }
+            table.print()
+        }
+    }
+
+    /// `kinds order, cart; ids shop-7:`
+    private static func text(_ limits: AccessLimits?) -> String {
+        [("kinds", limits?.kinds), ("commands", limits?.commands), ("ids", limits?.prefixes)]
+            .compactMap { name, list in list.map { "\(name) \($0.joined(separator: ", "))" } }.joined(separator: "; ")
+    }
+
+    private struct Listed: Encodable {
+        var name: String
+        var role: AccessRole
+        var limits: AccessLimits?
+        var created: String
+    }
+}
+
+struct TokenRevoke: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "revoke", abstract: "Take a token out of the file: it is refused from then on.")
+
+    @Argument(help: "The token's name.")
+    var name: String
+
+    @OptionGroup var options: TokenOptions
+
+    func run() throws {
+        try TokenFile(path: options.file).change { (tokens) throws(CommandFailure) in
+            guard tokens.revoke(name: name) else {
+                throw CommandFailure.noSuchThing("there is no token named “\(name)” in \(options.file)")
+            }
+        }
+        if options.output.json {
+            StandardOutput.json(Revoked(revoked: name))
+        } else {
+            StandardOutput.line("\(name) is revoked")
+        }
+    }
+
+    private struct Revoked: Encodable { var revoked: String }
+}
+
+/// A file with access tokens.
+struct TokenFile {
+    var path: String
+
+    /// ISO 8601.
+    static var now: String { Date().formatted(.iso8601) }
+
+    /// - Parameter isMade: return no tokens if the file does not exist.
+    func read(orMake isMade: Bool = false) throws(CommandFailure) -> AccessTokens {
+        let bytes: [UInt8]
+        do throws(WholeFile.Trouble) { bytes = try WholeFile.read(path, bytesMax: AccessTokens.fileBytesMax) } catch {
+            if case .tooLong = error {
+                throw .usage(
+                    "the file of tokens \(path) cannot be used: it has more than \(AccessTokens.fileBytesMax) bytes")
+            }
+            if isMade, !FileManager.default.fileExists(atPath: path) { return AccessTokens() }
+            throw .noSuchThing("the file of tokens \(path) cannot be read; `holdfast token create` makes one")
+        }
+        do throws(JSONError) { return try AccessTokens(json: bytes) } catch {
+            throw .usage("the file of tokens \(path) cannot be used: \(error)")
+        }
+    }
+
+    /// Reads, changes and writes the file, under a lock.
+    /// - Parameter isMade: start with no tokens if the file does not exist.
+    func change(orMake isMade: Bool = false, _ body: (inout AccessTokens) throws(CommandFailure) -> Void)
+        throws(CommandFailure)
+    {
+        let target = try DurableFile.resolved(path)
+        try FileLock.holding(DurableFile.parent(of: target)) { () throws(CommandFailure) in
+            DurableFile.deleteStaleDrafts(of: target)
+            var tokens = try read(orMake: isMade)
+            try body(&tokens)
+            try write(tokens)
+        }
+    }
+
+    private func write(_ tokens: AccessTokens) throws(CommandFailure) {
+        let text: String
+        do throws(JSONError) { text = String(decoding: try JSON.encode(tokens), as: UTF8.self) } catch {
+            preconditionFailure("tokens are made of text, all of which has JSON: \(error)")
+        }
+        try DurableFile.replace(Array((text + "\n").utf8), at: path, mode: 0o600)
+    }
+}

@@ -1,0 +1,87 @@
+import ArgumentParser
+import Foundation
+import HoldfastJSON
+import HoldfastPrimitives
+
+/// A whole number in an option, a variable or a file: `1000`, `+5`, `-3`, and, as in JSON, `1e3` or `10.0`.
+///
+/// Fractions and numbers that do not fit are errors, never rounded.
+package struct WholeNumber: ExpressibleByArgument, Hashable, Sendable {
+    package let value: Int
+
+    init?(_ text: String) {
+        guard let value = Self.parse(text, as: Int.self) else { return nil }
+        self.value = value
+    }
+
+    package init?(argument: String) { self.init(argument) }
+
+    static func parse<Value: FixedWidthInteger & Decodable>(_ text: String, as _: Value.Type) -> Value? {
+        if let value = Value(text) { return value }
+        let isPlus = text.hasPrefix("+")
+        let digits = isPlus ? text.dropFirst() : text[...]
+        // JSON would allow white space around it.
+        guard let first = digits.utf8.first, let last = digits.utf8.last,
+            (first == 0x2D && !isPlus) || (0x30...0x39).contains(first),
+            (0x30...0x39).contains(last)
+        else { return nil }
+        return try? JSON.decode(Value.self, from: Array(digits.utf8))
+    }
+
+    /// For an option's `transform`.
+    package static func option<Value: FixedWidthInteger & Decodable>(_ text: String) throws -> Value {
+        if let value = parse(text, as: Value.self) { return value }
+        throw ValidationError("it must be a whole number from \(Value.min) to \(Value.max).")
+    }
+}
+
+/// A time on the command line, in seconds: `10`, `0.5`.
+struct Seconds: ExpressibleByArgument, Hashable, Sendable {
+    var value: Double
+
+    init(_ value: Double) { self.value = value }
+
+    /// Positive and at most a year, so that sums of times never overflow.
+    init?(argument: String) {
+        // Plain digits only, not `0x1p3` or `infinity`.
+        guard argument.utf8.allSatisfy({ (0x30...0x39).contains($0) || "+-.eE".utf8.contains($0) }),
+            let value = Double(argument), value > 0, value <= 31_536_000
+        else { return nil }
+        self.value = value
+    }
+
+    var duration: Duration { .milliseconds(Int64(value * 1_000)) }
+    var defaultValueDescription: String { value == value.rounded() ? "\(Int(value))" : "\(value)" }
+}
+
+/// A time on the command line: ISO 8601, or how long ago: `90s`, `10m`, `2h`, `3d`.
+struct PastMoment: Hashable {
+    let time: WallTime
+
+    private static let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
+    /// A century: longer times are probably typing errors.
+    private static let secondsMax: Int64 = 3_155_760_000
+
+    init(_ text: String, now: Date) throws(ValidationError) {
+        if let time = WallTime(iso8601: text) {
+            self.time = time
+            return
+        }
+        guard let unit = text.last.flatMap({ Self.units[$0] }), let count = Self.digits(text.dropLast()),
+            (0...Self.secondsMax / unit).contains(count)
+        else {
+            throw ValidationError(
+                "it must be a time as ISO 8601 has it, in UTC (2026-03-01T12:00:00Z or 2026-03-01T12:00:00.123Z), or how long ago it was: "
+                    + "90s, 10m, 2h or 3d.")
+        }
+        time = WallTime(milliseconds: Self.wallTime(now).milliseconds - count * unit * 1_000)
+    }
+
+    private static func digits(_ text: Substring) -> Int64? {
+        text.utf8.allSatisfy { (0x30...0x39).contains($0) } ? Int64(text) : nil
+    }
+
+    private static func wallTime(_ date: Date) -> WallTime {
+        WallTime(milliseconds: Int64((date.timeIntervalSince1970 * 1_000).rounded()))
+    }
+}

@@ -1,0 +1,93 @@
+import ArgumentParser
+import Foundation
+import HoldfastEntities
+import HoldfastNode
+import HoldfastOperations
+import Logging
+
+/// The cluster's address, and how long to wait for it.
+struct ClusterOptions: ParsableArguments {
+    static let defaultAddress = "127.0.0.1:7400"
+
+    @Option(
+        help: ArgumentHelp(
+            "Nodes of the cluster; one that answers is enough. Else HOLDFAST_CONNECT, else \(defaultAddress).",
+            valueName: "host:port[,host:port…]"))
+    var connect: [String] = []
+
+    @Option(help: ArgumentHelp("How long to try. Default: 10, for what takes longer 60.", valueName: "seconds"))
+    var timeout: Seconds?
+
+    @OptionGroup var tls: TLSOptions
+
+    /// For one request.
+    var limit: Duration { timeout?.duration ?? .seconds(10) }
+    /// For what copies data or waits for nodes.
+    var longLimit: Duration { timeout?.duration ?? .seconds(60) }
+
+    func addresses(environment: [String: String] = ProcessInfo.processInfo.environment) -> [String] {
+        let named = connect.isEmpty ? [environment["HOLDFAST_CONNECT"] ?? ""] : connect
+        let list = named.flatMap { $0.split(separator: ",") }.map { $0.trimmingCharacters(in: .whitespaces) }
+            .filter { !$0.isEmpty }
+        return list.isEmpty && connect.isEmpty ? [Self.defaultAddress] : list
+    }
+
+    /// Runs `body` with a connection to the cluster, and closes it.
+    func withCluster<Value>(within timeout: Duration? = nil, _ body: (Cluster) async throws -> Value) async throws
+        -> Value
+    {
+        let cluster = try await Cluster.connect(
+            to: addresses(), timeout: timeout ?? limit, tls: try tls.files(), logger: .silent)
+        do {
+            let value = try await body(cluster)
+            await cluster.close()
+            return value
+        } catch {
+            await cluster.close()
+            throw error
+        }
+    }
+}
+
+/// The certificate with which a command connects to a cluster with TLS.
+struct TLSOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The cluster's CA, in PEM. Else HOLDFAST_TLS_CA.", valueName: "file"))
+    var tlsCa: String?
+
+    @Option(help: ArgumentHelp("This side's certificate, in PEM. Else HOLDFAST_TLS_CERTIFICATE.", valueName: "file"))
+    var tlsCertificate: String?
+
+    @Option(help: ArgumentHelp("The key of the certificate, in PEM. Else HOLDFAST_TLS_KEY.", valueName: "file"))
+    var tlsKey: String?
+
+    /// Nil without TLS.
+    func files(environment: [String: String] = ProcessInfo.processInfo.environment) throws(CommandFailure) -> TLSFiles?
+    {
+        func value(_ option: String?, _ name: String) -> String? {
+            option ?? environment[name].flatMap { $0.isEmpty ? nil : $0 }
+        }
+        return try TLSFiles(
+            value(tlsCa, "HOLDFAST_TLS_CA"), value(tlsCertificate, "HOLDFAST_TLS_CERTIFICATE"),
+            value(tlsKey, "HOLDFAST_TLS_KEY"))
+    }
+}
+
+extension TLSFiles {
+    /// All three files, or none.
+    init?(_ ca: String?, _ certificate: String?, _ key: String?) throws(CommandFailure) {
+        let named = [("--tls-ca", ca), ("--tls-certificate", certificate), ("--tls-key", key)]
+        let missing = named.filter { $0.1 == nil }.map(\.0)
+        guard missing.count < named.count else { return nil }
+        guard let ca, let certificate, let key else {
+            throw .usage(
+                "TLS needs --tls-ca, --tls-certificate and --tls-key; \(missing.joined(separator: " and ")) \(missing.count == 1 ? "is" : "are") missing"
+            )
+        }
+        self.init(ca: ca, certificate: certificate, key: key)
+    }
+}
+
+extension Logger {
+    /// For clients on the command line, whose errors end the command.
+    static let silent = Logger(label: "holdfast.client", factory: { _ in SwiftLogNoOpLogHandler() })
+}

@@ -1,0 +1,119 @@
+import Foundation
+import Synchronization
+import UnixSignals
+
+/// Handles SIGINT and SIGTERM for commands that must finish something. Other commands end at once, and `Leftovers` and
+/// `Lifeline` clean up.
+enum Interruption {
+    /// Runs `body`, and then `end`, also after a signal.
+    /// - Parameter exitCode: the code after a signal; nil for 128 + its number.
+    static func run(
+        exitCode: Int32? = nil, _ body: @escaping @Sendable () async throws -> Void,
+        end: @escaping @Sendable () async -> Void
+    ) async throws {
+        do {
+            try await withThrowingTaskGroup(of: Bool.self) { group in
+                group.addTask {
+                    await obey { code in
+                        await end()
+                        StandardOutput.flush()
+                        Foundation.exit(exitCode ?? code)
+                    }
+                    return false
+                }
+                group.addTask {
+                    try await body()
+                    return true
+                }
+                while let isDone = try await group.next(), !isDone {}
+                group.cancelAll()
+            }
+        } catch {
+            await end()
+            throw error
+        }
+        await end()
+    }
+
+    /// Runs `body` at the first signal, with the exit code to use. The second signal ends the process at once.
+    static func obey(_ body: @escaping @Sendable (_ exitCode: Int32) async -> Void) async {
+        let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
+        await withDiscardingTaskGroup { group in
+            var presses = SignalPresses()
+            for await signal in signals {
+                let exitCode = 128 + signal.rawValue
+                switch presses.press() {
+                case .first: group.addTask { await body(exitCode) }
+                case .echo: break
+                case .second: Foundation._exit(exitCode)
+                }
+            }
+        }
+    }
+}
+
+/// Distinguishes a second signal from one that arrives twice.
+///
+/// `timeout`, process managers and scripts signal a process and then its whole group; a terminal signals the group, and
+/// a script may forward the signal.
+struct SignalPresses {
+    enum Press { case first, echo, second }
+
+    private var first: ContinuousClock.Instant?
+    /// A signal within this time is the same one.
+    private static let echoTime = Duration.milliseconds(200)
+
+    mutating func press(at now: ContinuousClock.Instant = .now) -> Press {
+        guard let first else {
+            first = now
+            return .first
+        }
+        return now - first < Self.echoTime ? .echo : .second
+    }
+}
+
+/// Set by the first signal; runs the registered actions.
+final class StopSwitch: Sendable {
+    private struct State {
+        var isPressed = false
+        var actions: [@Sendable () -> Void] = []
+    }
+
+    private let state = Mutex(State())
+
+    /// False if it was already set.
+    @discardableResult
+    func press() -> Bool {
+        let actions: [@Sendable () -> Void]? = state.withLock { state in
+            guard !state.isPressed else { return nil }
+            state.isPressed = true
+            defer { state.actions = [] }
+            return state.actions
+        }
+        guard let actions else { return false }
+        for action in actions { action() }
+        return true
+    }
+
+    /// Runs `action` when the switch is set; immediately if it already is.
+    func onPress(_ action: @escaping @Sendable () -> Void) {
+        let isPressed = state.withLock { state in
+            if !state.isPressed { state.actions.append(action) }
+            return state.isPressed
+        }
+        if isPressed { action() }
+    }
+
+    var isPressed: Bool { state.withLock { $0.isPressed } }
+}
+
+/// Runs the registered actions on SIGHUP.
+final class ReloadSwitch: Sendable {
+    private let actions = Mutex<[@Sendable () -> Void]>([])
+
+    func onPress(_ action: @escaping @Sendable () -> Void) { actions.withLock { $0.append(action) } }
+
+    func press() {
+        for action in actions.withLock({ $0 }) { action() }
+    }
+}

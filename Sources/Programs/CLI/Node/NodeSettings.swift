@@ -1,0 +1,190 @@
+import Foundation
+import HoldfastEngine
+import HoldfastGateway
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastRaft
+import Logging
+
+/// How `holdfast node` runs: what `SettingSources` has found. `Setting.all` says what each is; nil: nobody has said
+/// anything.
+struct NodeSettings {
+    var data, listen, advertise, http, httpTokens, tlsCA, tlsCertificate, tlsKey, name: String?
+    var insecure, found: Bool?
+    var seeds, httpOrigins: [String]?
+    var shards, httpRequestsMax, retain, retainUnread, checkpointEntries: Int?
+    var startTimeoutSeconds, joinTimeoutSeconds, handOverTimeoutSeconds, downAfterSeconds, replaceAfterSeconds: Int?
+    var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
+    var logLevelName: String?
+
+    var logLevel: Logger.Level? { logLevelName.flatMap { Logger.Level(rawValue: $0) } }
+
+    /// Whether a text is itself a key or token, rather than the name of a file that contains one.
+    static func isSecret(_ text: String) -> Bool {
+        text.contains("-----BEGIN") || text.hasPrefix("hf_") || text.contains("\n")
+    }
+
+    func check() throws(CommandFailure) {
+        guard let data, !data.isEmpty else {
+            throw .usage("--data is missing: name the folder of the node's journal, as in --data data/1")
+        }
+        for setting in Setting.all {
+            guard let text = setting.text(self) else { continue }
+            if setting.valueName == "file", Self.isSecret(text) {
+                throw .usage(
+                    "\(setting.key) is the path of a file, not what the file holds; what was given there looks like a secret and is not shown"
+                )
+            }
+            if case .number(let range) = setting.form, let number = Int(text), !range.contains(number) {
+                throw .usage("\(setting.key) is \(number); it must be from \(range.lowerBound) to \(range.upperBound)")
+            }
+        }
+        let isSecured = try tls() != nil && httpTokens != nil
+        if let http, !(insecure ?? false), !isSecured, !Self.isLoopback(http) {
+            throw .usage(
+                "--http \(http) is beyond loopback, where anybody who reaches it could read and change everything: give certificates "
+                    + "(--tls-ca, --tls-certificate, --tls-key) and tokens (--http-tokens), or say --insecure on a network that you trust as a whole"
+            )
+        }
+        if let http, http == parts.node.listenAddress, !http.hasSuffix(":0") {
+            throw .usage("--http and --listen are both \(http): HTTP takes a port of its own, as 7480")
+        }
+        for origin in httpOrigins ?? [] {
+            let parts = origin.split(separator: "/", omittingEmptySubsequences: false)
+            guard parts.count == 3, ["http:", "https:"].contains(parts[0]), parts[1].isEmpty, !parts[2].isEmpty,
+                origin == origin.lowercased()
+            else {
+                throw .usage(
+                    "http-origins has “\(origin)”; a site is named as its pages' browsers do, without a path: https://shop.example"
+                )
+            }
+        }
+        let raft = parts.node.engine.raft
+        if heartbeatIntervalMilliseconds != nil, raft.heartbeatInterval * 2 > raft.electionTimeout {
+            throw .usage(
+                "heartbeat-interval-milliseconds must be at most half of election-timeout-milliseconds, or every pause is an election"
+            )
+        }
+    }
+
+    /// Invalid addresses pass, as the gateway reports them with a reason.
+    private static func isLoopback(_ address: String) -> Bool {
+        guard let colon = address.lastIndex(of: ":") else { return true }
+        let host = address[..<colon].lowercased()
+        if host == "localhost" || host == "[::1]" { return true }
+        let parts = host.split(separator: ".", omittingEmptySubsequences: false)
+        return parts.count == 4 && parts[0] == "127" && parts.allSatisfy { UInt8($0) != nil }
+    }
+
+    func tls() throws(CommandFailure) -> TLSFiles? { try TLSFiles(tlsCA, tlsCertificate, tlsKey) }
+
+    private var parts: NodeParts {
+        var parts = NodeParts()
+        for setting in Setting.all { setting.apply(self, &parts) }
+        return parts
+    }
+
+    /// Nil if HTTP is not served.
+    func gatewayConfiguration(beside node: NodeConfiguration) -> GatewayConfiguration? {
+        guard http != nil else { return nil }
+        var configuration = parts.gateway
+        (configuration.logger, configuration.tracer) = (node.logger, node.tracer)
+        configuration.readModels = Program.current.readModels
+        return configuration
+    }
+
+    /// - Precondition: `check` has passed.
+    func configuration(logger: Logger) throws(CommandFailure) -> NodeConfiguration {
+        var configuration = parts.node
+        configuration.effects = Program.current.effects
+        configuration.logger = logger
+        configuration.tls = try tls()
+        Program.current.configure(&configuration)
+        return configuration
+    }
+}
+
+/// The sources of a node's settings, in their order of precedence: command line, environment, file, defaults.
+struct SettingSources {
+    /// By key, each of its setting's form.
+    var options: [String: any Sendable]
+    var environment: [String: String]
+    /// The configuration file.
+    var file: String?
+
+    /// - Throws: for a file that cannot be used, and values of the wrong form, each with where it stands.
+    func resolve() throws(CommandFailure) -> ResolvedSettings {
+        let entries = try file.map { file throws(CommandFailure) in try ConfigurationFile(path: file).values() } ?? [:]
+        var resolved = ResolvedSettings(settings: NodeSettings(), strayVariables: strayVariables)
+        for setting in Setting.all {
+            let value: any Sendable
+            let source: String
+            var place: String?
+            if let option = options[setting.key] {
+                (value, source) = (option, "--" + setting.option)
+            } else if let text = environment[setting.variable], !text.isEmpty {  // Without a value it says nothing.
+                guard let read = setting.form.value(of: text) else {
+                    throw .usage("\(setting.variable) must be \(setting.form)")
+                }
+                (value, source) = (read, setting.variable)
+            } else if let entry = entries[setting.key] {
+                (value, source) = (entry, file ?? "")
+                place = "`\(setting.key)` in the configuration file \(source)"
+            } else {
+                continue
+            }
+            if case .word(let words) = setting.form, let word = value as? String, !words.contains(word) {
+                throw .usage("\(place ?? source) is “\(word)”; it must be \(words.joined(separator: ", "))")
+            }
+            setting.put(&resolved.settings, value)
+            resolved.sources[setting.key] = source
+        }
+        return resolved
+    }
+
+    /// Variables that look like settings and are none, with what may have been meant. Others with our prefix belong to
+    /// scripts.
+    private var strayVariables: [(variable: String, nearest: String)] {
+        let prefix = Setting.variablePrefix
+        let known = Setting.variables.sorted()
+        let names = known.map { String($0.dropFirst(prefix.count)) }
+        return environment.keys.sorted().filter { $0.hasPrefix(prefix) && !known.contains($0) }.compactMap { variable in
+            NearestName.of(String(variable.dropFirst(prefix.count)), among: names).map {
+                (variable, prefix + $0)
+            }
+        }
+    }
+}
+
+/// The settings and their sources.
+struct ResolvedSettings {
+    var settings: NodeSettings
+    /// By key.
+    var sources: [String: String] = [:]
+    var strayVariables: [(variable: String, nearest: String)]
+
+    /// Prints what `--print-config` shows.
+    func print(isJSON: Bool) {
+        var table = TextTable(("SETTING", .left), ("VALUE", .left), ("SOURCE", .left))
+        for setting in Setting.all {
+            let text = setting.text(settings).map(Self.shown) ?? setting.usual
+            let source = sources[setting.key] ?? "default"
+            if isJSON {
+                StandardOutput.json(Line(setting: setting.key, value: text, source: source))
+            } else {
+                table.add(setting.key, text ?? "-", source)
+            }
+        }
+        if !isJSON { table.print() }
+    }
+
+    private struct Line: Encodable {
+        var setting: String
+        var value: String?
+        var source: String
+    }
+
+    /// Hides secrets. Settings should contain file names, but someone may have put in a secret by mistake.
+    static func shown(_ text: String) -> String { NodeSettings.isSecret(text) ? "(hidden)" : text }
+}
