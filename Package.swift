@@ -180,8 +180,8 @@ let package = Package(
                 "HoldfastProcesses", "HoldfastClientWriter", "HoldfastStarter", "HoldfastCrashTesting", "Holdfast",
                 "HoldfastNode", "HoldfastOperations", "HoldfastGateway", "HoldfastTelemetry", "HoldfastJournal",
                 "HoldfastEntities", "HoldfastPrimitives", "HoldfastJSON", "HoldfastDirectory", "HoldfastShards",
-                "HoldfastRaft", "HoldfastEngine", "HoldfastLinearizability", "HoldfastSimulator", "CHoldfastSQLite",
-                "HoldfastMigrations", "HoldfastProtocol", .argumentParser, .product(name: "Yams", package: "Yams"),
+                "HoldfastRaft", "HoldfastEngine", "HoldfastLinearizability", "HoldfastSimulator", "HoldfastProtocol",
+                .argumentParser, .product(name: "Yams", package: "Yams"),
                 .coreMetrics, .logging,
                 .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ], path: "Sources/Programs/CLI"),
@@ -190,8 +190,6 @@ let package = Package(
             name: "HoldfastBinary",
             dependencies: ["HoldfastCLI", "HoldfastCertificates", "HoldfastOperations", .argumentParser],
             path: "Sources/Programs/Holdfast"),
-        // For tools/demo.
-        .executableTarget(name: "HoldfastDemo", dependencies: ["HoldfastCLI"], path: "Sources/Programs/Demo"),
         .target(
             name: "HoldfastCommands", dependencies: ["HoldfastCLI", "Holdfast", .serviceLifecycle],
             path: "Sources/API/HoldfastCommands"),
@@ -201,7 +199,7 @@ let package = Package(
             dependencies: [
                 "Holdfast", "HoldfastCLI", "HoldfastCommands", "HoldfastOperations", "HoldfastProcesses",
                 "HoldfastReadModels", "HoldfastTesting", "HoldfastWebhooks", .argumentParser, .logging,
-            ], path: "Sources/Programs", exclude: ["CLI", "ClientWriter", "Demo", "Holdfast", "Starter"],
+            ], path: "Sources/Programs", exclude: ["CLI", "ClientWriter", "Holdfast", "Macros", "Starter"],
             sources: ["ExampleRuns", "Examples"]),
 
         // Generates an entity's names, lists and coding. Only packages that import it build swift-syntax.
@@ -260,6 +258,10 @@ let package = Package(
                 "HoldfastPrimitives", "HoldfastShards",
             ], path: "tools/bench/FixedWork"),
 
+        // The disk and SQLite alone, for tools/bench-peers.
+        .executableTarget(
+            name: "BenchLimits", dependencies: ["CHoldfastSQLite", "HoldfastJournal", "HoldfastPrimitives"],
+            path: "tools/bench/Limits"),
         .executableTarget(
             name: "ReadModelBench",
             dependencies: ["Holdfast", "HoldfastPostgreSQL", "HoldfastReadModels", "CHoldfastSQLite"],
@@ -270,37 +272,21 @@ let package = Package(
         .testTarget(name: "PrimitivesTests", dependencies: ["HoldfastPrimitives"]),
         .testTarget(name: "JSONTests", dependencies: ["HoldfastJSON"]),
         .testTarget(name: "EntitiesTests", dependencies: ["HoldfastEntities"]),
+        .testTarget(name: "ConsensusTests", dependencies: ["HoldfastRaft", "Transcripts"], exclude: ["Transcripts"]),
         .testTarget(
-            name: "ConsensusTests", dependencies: ["HoldfastRaft", "Transcripts"],
-            exclude: ["Transcripts"]),
-        .testTarget(
-            name: "DirectoryTests",
-            dependencies: ["HoldfastDirectory", "Transcripts"],
-            exclude: ["Transcripts"]),
-        .testTarget(
-            name: "ShardsTests",
-            dependencies: ["HoldfastShards", "Transcripts"],
-            exclude: ["Transcripts"]),
-        .testTarget(
-            name: "EngineTests",
-            dependencies: ["HoldfastEngine", "Transcripts"], exclude: ["Transcripts"]),
-        .testTarget(
-            name: "RequestsTests",
-            dependencies: ["HoldfastRequests", "HoldfastEngine"]),
+            name: "DirectoryTests", dependencies: ["HoldfastDirectory", "Transcripts"], exclude: ["Transcripts"]),
+        .testTarget(name: "ShardsTests", dependencies: ["HoldfastShards", "Transcripts"], exclude: ["Transcripts"]),
+        .testTarget(name: "EngineTests", dependencies: ["HoldfastEngine", "Transcripts"], exclude: ["Transcripts"]),
+        .testTarget(name: "RequestsTests", dependencies: ["HoldfastRequests", "HoldfastEngine"]),
         // A simulated disk for the journal's tests, with errors and power cuts.
         .target(name: "CFaultyDisk", path: "Tests/Support/CFaultyDisk", linkerSettings: [.linkedLibrary("sqlite3")]),
+        .testTarget(name: "JournalTests", dependencies: ["HoldfastJournal", "CFaultyDisk"], exclude: ["Golden"]),
+        .testTarget(name: "TransportTests", dependencies: ["HoldfastTransport", "HoldfastCertificates", .nioEmbedded]),
         .testTarget(
-            name: "JournalTests",
-            dependencies: ["HoldfastJournal", "CFaultyDisk"], exclude: ["Golden"]),
-        .testTarget(
-            name: "TransportTests",
-            dependencies: ["HoldfastTransport", "HoldfastCertificates", .nioEmbedded]),
-        .testTarget(
-            name: "NodeTests",
-            dependencies: ["Holdfast", "HoldfastSchemas", "HoldfastWebhooks", .nioEmbedded]),
-        .testTarget(
-            name: "LinearizabilityTests",
-            dependencies: ["HoldfastLinearizability"]),
+            name: "NodeTests", dependencies: ["Holdfast", "HoldfastSchemas", "HoldfastWebhooks", .nioEmbedded]),
+        .testTarget(name: "LinearizabilityTests", dependencies: ["HoldfastLinearizability"]),
+        .testTarget(name: "OperationsTests", dependencies: ["HoldfastOperations"]),
+        .testTarget(name: "ProcessesTests", dependencies: ["HoldfastProcesses"]),
         .testTarget(name: "TelemetryTests", dependencies: ["HoldfastTelemetry"]),
         .testTarget(
             name: "GatewayTests",
@@ -321,15 +307,9 @@ let package = Package(
             name: "Bank", dependencies: ["HoldfastCommands", "HoldfastReadModels", "HoldfastWebhooks"],
             path: "Tests/Support/Bank/After"),
         .testTarget(name: "SimulatorTests", dependencies: ["HoldfastSimulator"]),
-        .testTarget(
-            name: "CrashTestingTests",
-            dependencies: ["HoldfastCrashTesting"]),
-        .testTarget(
-            name: "HoldfastTestingTests",
-            dependencies: ["HoldfastTesting", "Holdfast"]),
-        .testTarget(
-            name: "MacrosTests",
-            dependencies: ["HoldfastMacros", "HoldfastTesting"]),
+        .testTarget(name: "CrashTestingTests", dependencies: ["HoldfastCrashTesting"]),
+        .testTarget(name: "HoldfastTestingTests", dependencies: ["HoldfastTesting", "Holdfast"]),
+        .testTarget(name: "MacrosTests", dependencies: ["HoldfastMacros", "HoldfastTesting"]),
         .testTarget(
             name: "StarterTests", dependencies: ["Holdfast", "HoldfastTesting"],
             path: "Sources/Programs/Starter/Package",
@@ -338,15 +318,9 @@ let package = Package(
                 "try.sh",
             ],
             sources: ["Stock.swift", "StockTests.swift"]),
-        .testTarget(
-            name: "ReadModelsTests",
-            dependencies: ["HoldfastReadModels", "HoldfastPostgreSQL"]),
-        .testTarget(
-            name: "ExamplesTests",
-            dependencies: ["HoldfastExamples"]),
-        .testTarget(
-            name: "CLITests",
-            dependencies: ["HoldfastBinary", "Transcripts"]),
+        .testTarget(name: "ReadModelsTests", dependencies: ["HoldfastReadModels", "HoldfastPostgreSQL"]),
+        .testTarget(name: "ExamplesTests", dependencies: ["HoldfastExamples"]),
+        .testTarget(name: "CLITests", dependencies: ["HoldfastBinary", "Transcripts"]),
         .testTarget(
             name: "EndToEndTests",
             dependencies: ["HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "FragileNode", "Transcripts"],

@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastCLI

@@ -17,20 +17,20 @@ import Testing
         (Failure.Code("a-code-of-tomorrow"), 69),
     ])
     func `what did not happen ends by whose fault it is`(_ code: Failure.Code, _ exit: Int) {
-        #expect(CommandFailure(Failure(code, "x")).exit.rawValue == Int32(exit))
+        #expect(CommandFailure(Failure(code, "x")).kind.rawValue == Int32(exit))
     }
 
     @Test func `an unknown outcome is 75 whatever its cause`() {
         for code in [Failure.Code.timedOut, .unavailable, .malformed] {
             let failure = CommandFailure(CommandError<Never>.outcomeUnknown(Failure(code, "x")), requestID: "r")
-            #expect(failure.exit == .outcomeUnknown)
+            #expect(failure.kind == .outcomeUnknown)
             #expect(failure.requestID == "r")
         }
     }
 
     @Test func `a refusal is 65`() {
         let error = CommandError<Counter.Overflow>.refused(Counter.Overflow(balance: .max, by: 1))
-        #expect(CommandFailure(error, requestID: "r").exit == .refused)
+        #expect(CommandFailure(error, requestID: "r").kind == .refused)
     }
 
     @Test(arguments: [
@@ -38,7 +38,7 @@ import Testing
         (.newerVersion, 70), (.removed, 76), (.obstructed, 69),
     ])
     func `a node ends by the contract`(_ code: NodeError.Code, _ exit: Int) {
-        #expect(CommandFailure(NodeError(code, "x")).exit.rawValue == Int32(exit))
+        #expect(CommandFailure(NodeError(code, "x")).kind.rawValue == Int32(exit))
     }
 
     @Test(arguments: [
@@ -46,7 +46,7 @@ import Testing
         (.notADatabase, 74),
     ])
     func `a file is missing, of another version, busy, or damaged`(_ code: JournalError.Code, _ exit: Int) {
-        #expect(CommandFailure(JournalError(code, "x")).exit.rawValue == Int32(exit))
+        #expect(CommandFailure(JournalError(code, "x")).kind.rawValue == Int32(exit))
     }
 
     /// Scripts compare the codes. One with a capital letter would be a Swift name used by mistake.

@@ -4,6 +4,7 @@ import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastCLI
@@ -21,19 +22,19 @@ import Testing
 
     @Test func `releases of SQLite with the WAL-reset bug are known, and those with its repair`() {
         for version in ["3.7.0", "3.40.1", "3.44.5", "3.46.1", "3.50.6", "3.51.2"] {
-            #expect(MachineReading.hasWALResetBug(version), "\(version)")
+            #expect(MachineChecks.hasWALResetBug(version), "\(version)")
         }
         for version in ["3.6.23", "3.44.6", "3.50.7", "3.51.3", "3.53.0", "4.0"] {
-            #expect(!MachineReading.hasWALResetBug(version), "\(version)")
+            #expect(!MachineChecks.hasWALResetBug(version), "\(version)")
         }
         // Nodes are not affected, so this is a remark, not a problem.
-        let findings = MachineReading(sqlite: "3.46.1", openFiles: 1 << 20).findings
+        let findings = MachineChecks(sqlite: "3.46.1", openFiles: 1 << 20).findings
         #expect(problems(findings).isEmpty)
         #expect(text(findings).contains("WAL-reset"))
     }
 
     @Test func `a process that may open few files has no room for connections`() {
-        func finding(_ count: UInt64) -> Finding { MachineReading(sqlite: "3.53.0", openFiles: count).findings[1] }
+        func finding(_ count: UInt64) -> Finding { MachineChecks(sqlite: "3.53.0", openFiles: count).findings[1] }
         #expect(!finding(128).well)
         #expect(finding(1_024).well && finding(1_024).advice != nil)
         #expect(finding(65_536).advice == nil && finding(.max).advice == nil)
@@ -59,8 +60,8 @@ import Testing
         #expect(MountTable("").fileSystem(of: "/") == nil)
     }
 
-    private func folder(_ change: (inout FolderReading) -> Void = { _ in }) -> [Finding] {
-        var reading = FolderReading(
+    private func folder(_ change: (inout FolderChecks) -> Void = { _ in }) -> [Finding] {
+        var reading = FolderChecks(
             path: "d", fileSystem: "ext4", freeBytes: 100 << 30, schema: .success(JournalFile.newestSchema), flush: 0.8)
         change(&reading)
         return reading.findings
@@ -114,10 +115,10 @@ import Testing
     // MARK: Configuration
 
     @Test func `an operator's variables are no node's configuration`() async {
-        let shell = await ConfigurationReading.take(
+        let shell = await ConfigurationChecks.take(
             file: nil, data: "d", environment: ["HOLDFAST_TLS_CA": "no such file", "HOLDFAST_CONNECT": "a:1"])
         #expect(shell.findings.isEmpty && shell.data == "d")
-        let node = await ConfigurationReading.take(
+        let node = await ConfigurationChecks.take(
             file: nil, data: nil, environment: ["HOLDFAST_DATA": "d", "HOLDFAST_LISTN": "a:1"])
         #expect(problems(node.findings) == [.configuration] && text(node.findings).contains("HOLDFAST_LISTEN"))
         #expect(node.data == "d")
@@ -130,7 +131,7 @@ import Testing
             ["HOLDFAST_TLS_CA": "a", "HOLDFAST_TLS_CERTIFICATE": "b", "HOLDFAST_TLS_KEY": "c"],
             ["HOLDFAST_HTTP": "127.0.0.1:1", "HOLDFAST_HTTP_TOKENS": "no such file"],
         ] {
-            let found = await ConfigurationReading.take(
+            let found = await ConfigurationChecks.take(
                 file: nil, data: nil, environment: variables.merging(["HOLDFAST_DATA": "d"]) { $1 })
             #expect(problems(found.findings) == [.configuration], "\(variables)")
         }
@@ -139,7 +140,7 @@ import Testing
     @Test func `a certificate is told of two weeks before its end`() {
         let day: Int64 = 86_400
         func finding(daysLeft: Int64) -> Finding? {
-            CertificateReading(
+            CertificateChecks(
                 term: CertificateTerm(file: "node.pem", begin: 100 * day, end: 200 * day), now: (200 - daysLeft) * day
             ).findings.first
         }
@@ -174,7 +175,7 @@ import Testing
         _ change: (inout ClusterStatus) -> Void = { _ in }
     ) throws -> [Finding] {
         let members = versions.enumerated().map { KindDocument.Member(node: NodeID(UInt32($0 + 1)), version: $1) }
-        var reading = ClusterReading(status: .success(try status(change)))
+        var reading = ClusterChecks(status: .success(try status(change)))
         reading.kinds = [
             KindDocument(kind: "counter", program: nil, members: members, shards: shard.map { [$0] } ?? [])
         ]
@@ -235,7 +236,7 @@ import Testing
     }
 
     @Test func `what cannot be delivered is a problem, and what an operator has paused is none`() throws {
-        var reading = ClusterReading(status: .success(try status()), pausedEffects: ["receipts"])
+        var reading = ClusterChecks(status: .success(try status()), pausedEffects: ["receipts"])
         #expect(problems(reading.findings).isEmpty && text(reading.findings).contains("effects of receipts are paused"))
         reading.parked = 1
         #expect(text(reading.findings).contains("1 message or effect cannot be delivered"))

@@ -23,6 +23,21 @@ import Testing
         }
     }
 
+    @Test func `commands that only show something fail if their output is lost`() {
+        func check(_ command: any ParsableCommand.Type) {
+            if ["list", "get", "ask", "status"].contains(command.configuration.commandName) {
+                #expect(command is any ShowingCommand.Type, "\(command)")
+            }
+            for subcommand in command.configuration.subcommands { check(subcommand) }
+        }
+        check(HoldfastCommand.self)
+    }
+
+    @Test func `messages name an application for the commands that it has`() {
+        let bank = Program(name: "bank", kinds: [])
+        #expect(bank.naming("holdfast journal verify, holdfast init") == "bank journal verify, holdfast init")
+    }
+
     @Test func `every command and every argument says what it is`() throws {
         try forEachCommand { path, command in
             #expect(command.abstract?.hasSuffix(".") ?? false, "\(path)")

@@ -76,7 +76,7 @@ import Testing
                 try DurableFile.makeFolder(folder + "/file/inner", otherwise: "Name another one.")
             } throws: { error in
                 let failure = error as? CommandFailure
-                return failure?.exit == .journal
+                return failure?.kind == .journal
                     && failure?.message.contains("Not a directory. Nothing was made. Name another one.") == true
             }
         }
@@ -92,7 +92,7 @@ import Testing
                 atPath: folder + "/second", withDestinationPath: "real/tokens.json")
             try FileManager.default.createSymbolicLink(
                 atPath: folder + "/first", withDestinationPath: folder + "/second")
-            try DurableFile.replace(Array("new".utf8), at: folder + "/first", mode: 0o600)
+            try AtomicFile.replace(Array("new".utf8), at: folder + "/first", mode: 0o600)
             #expect(try text(folder + "/real/tokens.json") == "new")
             #expect(try mode(folder + "/real/tokens.json") == 0o640)
             #expect(try names(folder) == ["first", "real", "second"] && names(folder + "/real") == ["tokens.json"])
@@ -100,10 +100,10 @@ import Testing
 
             // A link to a missing file creates that file.
             try FileManager.default.createSymbolicLink(atPath: folder + "/third", withDestinationPath: "real/new.json")
-            try DurableFile.replace([0x7B], at: folder + "/third", mode: 0o600)
+            try AtomicFile.replace([0x7B], at: folder + "/third", mode: 0o600)
             #expect(try text(folder + "/real/new.json") == "{" && mode(folder + "/real/new.json") == 0o600)
             try FileManager.default.createSymbolicLink(atPath: folder + "/round", withDestinationPath: "round")
-            #expect(throws: CommandFailure.self) { try DurableFile.replace([0x7B], at: folder + "/round", mode: 0o600) }
+            #expect(throws: CommandFailure.self) { try AtomicFile.replace([0x7B], at: folder + "/round", mode: 0o600) }
         }
     }
 
@@ -112,7 +112,7 @@ import Testing
         try inFolder { folder in
             let path = folder + "/tokens.json"
             let ours = [
-                "tokens.json.1.new", "tokens.json.\(getpid()).new", "tokens.json." + Leftovers.name(for: "new"),
+                "tokens.json.1.new", "tokens.json.\(getpid()).new", "tokens.json." + Drafts.name(for: "new"),
             ]
             let others = ["tokens.json.bak", "tokens.json.old.new", "other.json.1.new", "tokens.json.new-1-2"]
             for name in ours + others { try write("", folder + "/" + name) }
@@ -146,11 +146,11 @@ import Testing
                     == number)
 
             #expect { try NewFolder(folder + "/mounted", for: "restore") } throws: {
-                ($0 as? CommandFailure)?.exit == .usage
+                ($0 as? CommandFailure)?.kind == .usage
             }
             try write("", folder + "/file")
             #expect { try NewFolder(folder + "/file", for: "restore") } throws: {
-                ($0 as? CommandFailure)?.exit == .usage
+                ($0 as? CommandFailure)?.kind == .usage
             }
             #expect(try names(folder) == ["a", "file", "mounted"])
         }
@@ -162,7 +162,7 @@ import Testing
                 if place == "/inside" {
                     try FileManager.default.createDirectory(atPath: folder + place, withIntermediateDirectories: true)
                 }
-                let stale = folder + prefix + Leftovers.name(for: "restore")
+                let stale = folder + prefix + Drafts.name(for: "restore")
                 try FileManager.default.createDirectory(atPath: stale, withIntermediateDirectories: true)
                 try write("half of a journal", stale + "/journal.db")
                 let new = try NewFolder(folder + place, for: "restore")
@@ -190,7 +190,7 @@ import Testing
             chmod(folder + "/closed", 0o500)
             defer { chmod(folder + "/closed", 0o700) }
             #expect { try NewFolder(folder + "/closed/new", for: "restore") } throws: {
-                ($0 as? CommandFailure)?.exit == .journal
+                ($0 as? CommandFailure)?.kind == .journal
             }
         }
     }

@@ -33,7 +33,7 @@ import Testing
             Issue.record("line \(line): nothing was refused")
         } catch {
             let failure = error as? CommandFailure
-            #expect(failure?.exit == .usage && failure?.message.contains(word) ?? false, "line \(line): \(error)")
+            #expect(failure?.kind == .usage && failure?.message.contains(word) ?? false, "line \(line): \(error)")
         }
     }
 
@@ -87,7 +87,7 @@ import Testing
                 "HOLDFAST_LISTNE": "a", "HOLDFAST_PORT": "1", "HOLDFAST_CONNECT": "a:1", "HOLDFAST_TLS_CERT": "x",
                 "LISTNE": "a",
             ], "--data", "d"
-        ).strayVariables
+        ).unknownVariables
         #expect(stray.map(\.variable) == ["HOLDFAST_LISTNE"] && stray.map(\.nearest) == ["HOLDFAST_LISTEN"])
     }
 
@@ -127,7 +127,7 @@ import Testing
     ])
     func `values out of range are usage`(_ json: String) async throws {
         let settings = try await settings(json)
-        #expect { try settings.check() } throws: { ($0 as? CommandFailure)?.exit == .usage }
+        #expect { try settings.check() } throws: { ($0 as? CommandFailure)?.kind == .usage }
     }
 
     @Test func `a secret in the place of a file's name is neither taken nor shown`() async throws {

@@ -64,14 +64,14 @@ import Testing
     }
 
     @Test func `words are told apart by blanks, but for those in quotes`() throws {
-        #expect(try ShellSession.words("  get   alice ") == ["get", "alice"])
-        #expect(try ShellSession.words(#"get "two words" "a\"b" """#) == ["get", "two words", "a\"b", ""])
-        #expect(throws: CommandFailure.self) { try ShellSession.words(#"get "open"#) }
-        #expect(try ShellSession.words("") == [])
+        #expect(try ShellInterpreter.words("  get   alice ") == ["get", "alice"])
+        #expect(try ShellInterpreter.words(#"get "two words" "a\"b" """#) == ["get", "two words", "a\"b", ""])
+        #expect(throws: CommandFailure.self) { try ShellInterpreter.words(#"get "open"#) }
+        #expect(try ShellInterpreter.words("") == [])
         #expect(
-            try ShellSession.words(#"send account "two words" deposit  {"note": "a b\"c"} "#)
+            try ShellInterpreter.words(#"send account "two words" deposit  {"note": "a b\"c"} "#)
                 == ["send", "account", "two words", "deposit", #"{"note": "a b\"c"}"#])
-        #expect(try ShellSession.words("send account alice close ") == ["send", "account", "alice", "close"])
+        #expect(try ShellInterpreter.words("send account alice close ") == ["send", "account", "alice", "close"])
     }
 }
 

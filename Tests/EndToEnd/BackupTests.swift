@@ -6,6 +6,8 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProcesses
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastCLI
@@ -81,7 +83,7 @@ extension EndToEnd {
                     }
                 }
                 // Holds the shards slowly, one after the other. Without holds, chains would grow meanwhile.
-                let slow = try await ClusterCut.take(of: cluster, within: .seconds(20), pause: .milliseconds(30))
+                let slow = try await ConsistentCut.take(of: cluster, within: .seconds(20), pause: .milliseconds(30))
                 #expect(slow.heldMilliseconds >= 270)
                 for number in 0..<2 {
                     let backup = stage.folder + "/b\(number)"
@@ -129,7 +131,7 @@ extension EndToEnd {
         }
 
         /// How many increments of each counter a journal contains, in total or up to a cut.
-        private func increments(_ path: String, through cut: ClusterCut? = nil) throws -> [String: Int] {
+        private func increments(_ path: String, through cut: ConsistentCut? = nil) throws -> [String: Int] {
             var connection: OpaquePointer?
             #expect(sqlite3_open_v2(path, &connection, SQLITE_OPEN_READONLY, nil) == SQLITE_OK)
             defer { sqlite3_close(connection) }

@@ -1,9 +1,10 @@
 import CHoldfastSQLite
 import Foundation
-import HoldfastCLI
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
+import HoldfastProcesses
+import HoldfastProtocol
 import Testing
 
 extension EndToEnd {

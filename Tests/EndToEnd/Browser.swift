@@ -1,6 +1,6 @@
 import Foundation
-import HoldfastCLI
 import HoldfastJSON
+import HoldfastProcesses
 import Testing
 
 /// A headless Chromium with one page, controlled over a pipe (Chrome DevTools Protocol: JSON messages, each followed by

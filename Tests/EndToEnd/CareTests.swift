@@ -1,6 +1,6 @@
 import Foundation
-import HoldfastCLI
 import HoldfastJSON
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {

@@ -1,5 +1,5 @@
 import Foundation
-import HoldfastCLI
+import HoldfastProcesses
 import HoldfastTesting
 import Testing
 

@@ -1,7 +1,7 @@
 import Foundation
 import Holdfast
-import HoldfastCLI
 import HoldfastPrimitives
+import HoldfastProcesses
 import Testing
 
 @testable import HoldfastExamples
@@ -11,7 +11,8 @@ extension EndToEnd {
     @Suite struct Copies {
         /// `HOLDFAST_COPIES=50` in the environment for a long run.
         private static let seeds =
-            1...UInt64(ProcessInfo.processInfo.environment["HOLDFAST_COPIES"].flatMap { UInt64($0) } ?? 3)
+            1...UInt64(
+                ProcessInfo.processInfo.environment["HOLDFAST_COPIES"].flatMap { UInt64($0) } ?? (isLong ? 3 : 1))
         private static let program = (Stage.executable as NSString).deletingLastPathComponent + "/holdfast-examples"
 
         /// What a seed decides: the nodes' settings and their faults.

@@ -1,11 +1,11 @@
 import Foundation
-import HoldfastCLI
+import HoldfastProcesses
 import HoldfastTesting
 import Testing
 
 extension EndToEnd {
     @Suite struct DemoRun {
-        private static let guide = """
+        private static let beginning = """
             ── Cluster formed (2 nodes) ──
 
             ── Sending increments ──
@@ -21,13 +21,13 @@ extension EndToEnd {
 
             """
 
-        @Test func `the demo prints the guide, loses its owner of alice, and loses no increment`() async throws {
+        @Test func `the demo prints its steps, loses its owner of alice, and loses no increment`() async throws {
             try await Stage.run { stage in
                 let folder = stage.folder + "/demo"
                 let demo = try await stage.run(["demo", "--folder", folder], timeout: .seconds(120))
                 #expect(demo.exit == .code(0), "\(demo)")
-                #expect(demo.output.hasPrefix(Self.guide), "\(demo)")
-                let rest = demo.output.dropFirst(Self.guide.count)
+                #expect(demo.output.hasPrefix(Self.beginning), "\(demo)")
+                let rest = demo.output.dropFirst(Self.beginning.count)
                 #expect(rest.contains("kill -9"), "\(demo)")
                 #expect(rest.contains("  alice: 15\n  bob: 100\n  carol: 42\n"), "\(demo)")
                 #expect(rest.contains("  [alice] 15 + 1 = 16\n"), "\(demo)")
@@ -101,7 +101,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: [SIGINT, SIGTERM, SIGHUP, SIGKILL])
+        @Test(arguments: EndToEnd.cases([SIGINT, SIGKILL], long: [SIGTERM, SIGHUP]))
         func `an interrupted demo of the examples leaves neither nodes nor files`(signal: Int32) async throws {
             try await Stage.run { stage in
                 let (demo, temporary) = try examplesDemo(stage)

@@ -1,6 +1,6 @@
 import Foundation
-import HoldfastCLI
 import HoldfastJSON
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {
@@ -137,7 +137,7 @@ extension EndToEnd {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 func shell(_ lines: String) async throws -> (
-                    exit: HoldfastCLI.ExitStatus?, output: String, errors: String
+                    exit: HoldfastProcesses.ExitStatus?, output: String, errors: String
                 ) {
                     let (input, errors) = (stage.folder + "/lines", stage.folder + "/shell.err")
                     try Data(lines.utf8).write(to: URL(fileURLWithPath: input))

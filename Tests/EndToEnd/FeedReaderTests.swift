@@ -1,5 +1,5 @@
 import Foundation
-import HoldfastCLI
+import HoldfastProcesses
 import Testing
 
 private let python = ["/usr/bin/python3", "/usr/local/bin/python3"].first {

@@ -1,17 +1,17 @@
 import CHoldfastSQLite
 import Foundation
-import HoldfastCLI
 import HoldfastJournal
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {
     /// Kills at certain points of the journal's work, flipped bits, old copies, and other programs in the folder.
     @Suite struct FolderFaults {
-        @Test(arguments: [
-            "birth:1", "migration:1", "opened:1", "database-write:1", "database-write:5", "before-commit:1",
-            "wal-write:2",
-            "committed:1",
-        ])
+        @Test(
+            arguments: EndToEnd.cases(
+                ["birth:1", "before-commit:1"],
+                long: ["migration:1", "opened:1", "database-write:1", "database-write:5", "wal-write:2", "committed:1"])
+        )
         func `a node that dies in its first start begins again, at whatever point`(point: String) async throws {
             try await Stage.run { stage in
                 var launch = try stage.launch("node1")
@@ -78,7 +78,7 @@ extension EndToEnd {
 
         /// `starts`: how often the copy was started before, without contact to other nodes. Its start counter then
         /// equals the original's or is higher.
-        @Test(arguments: [0, 3])
+        @Test(arguments: EndToEnd.cases([3], long: [0]))
         func `an old copy of a folder is refused, and the node comes back with an empty one`(starts: Int) async throws {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
@@ -107,11 +107,10 @@ extension EndToEnd {
         }
 
         /// `isBusy`: whether clients send increments meanwhile.
-        @Test(arguments: [
-            ("rm -rf", true), ("rm -rf", false), ("mv", true), ("mv", false), ("rm journal.db", false),
-            ("rm journal.db-wal", true),
-            ("truncate journal.db", false), ("rm lock", false),
-        ])
+        @Test(
+            arguments: EndToEnd.cases(
+                [("rm -rf", true), ("mv", false), ("rm journal.db-wal", true), ("truncate journal.db", false)],
+                long: [("rm -rf", false), ("mv", true), ("rm journal.db", false), ("rm lock", false)]))
         func `a node whose folder goes away acknowledges nothing more, and stops with 74`(change: String, isBusy: Bool)
             async throws
         {

@@ -1,12 +1,12 @@
 import Foundation
-import HoldfastCLI
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {
     /// `tools/cluster`, with the program under test.
     @Suite struct LocalClusterScript {
         private static func run(_ arguments: [String], in stage: Stage, port: Int) async throws -> (
-            exit: HoldfastCLI.ExitStatus?, errors: String
+            exit: HoldfastProcesses.ExitStatus?, errors: String
         ) {
             let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
                 .deletingLastPathComponent().path

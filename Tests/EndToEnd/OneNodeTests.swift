@@ -1,4 +1,4 @@
-import HoldfastCLI
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {

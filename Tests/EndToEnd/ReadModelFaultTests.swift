@@ -1,7 +1,7 @@
 import Foundation
 import Holdfast
-import HoldfastCLI
 import HoldfastJSON
+import HoldfastProcesses
 import HoldfastReadModels
 import HoldfastTesting
 import Testing

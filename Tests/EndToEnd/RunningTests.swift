@@ -1,7 +1,7 @@
 import Foundation
-import HoldfastCLI
 import HoldfastEntities
 import HoldfastNode
+import HoldfastProcesses
 import Synchronization
 import Testing
 

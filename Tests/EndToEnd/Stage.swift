@@ -1,9 +1,15 @@
 import Foundation
-import HoldfastCLI
+import HoldfastProcesses
 import Testing
 
-/// Contains all tests with real processes, of which two run at a time; see `Places`.
-@Suite struct EndToEnd {}
+/// Contains all tests with real processes, of which two run at a time; see `TestSlots`.
+@Suite struct EndToEnd {
+    /// Whether this is the long run, which has `HOLDFAST_LONG=1` in its environment.
+    static let isLong = ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1"
+
+    /// The cases of a test: variations of the same behaviour only run in the long run.
+    static func cases<Case>(_ always: [Case], long: [Case]) -> [Case] { isLong ? always + long : always }
+}
 
 /// A folder for the test, the nodes started in it, and the `holdfast` program. Ends all processes and deletes the
 /// folder afterwards.
@@ -19,15 +25,15 @@ final class Stage {
 
     /// - Parameter isAlone: for tests that measure time.
     static func run(isAlone: Bool = false, _ body: (Stage) async throws -> Void) async throws {
-        let place = await Places.shared.take(isAlone: isAlone)
+        let place = await TestSlots.shared.take(isAlone: isAlone)
         let start = ContinuousClock.now
         do {
             try await run(body)
         } catch {
-            await Places.shared.giveBack(place)
+            await TestSlots.shared.giveBack(place)
             throw error
         }
-        await Places.shared.giveBack(place)
+        await TestSlots.shared.giveBack(place)
         // The test runner's duration includes the wait for a place.
         print(
             "On the stage for \((ContinuousClock.now - start).formatted(.units(allowed: [.seconds], fractionalPart: .show(length: 1)))): \(Test.current?.name ?? "")"
@@ -110,7 +116,7 @@ final class Stage {
     // MARK: Commands
 
     struct Result: CustomStringConvertible {
-        var exit: HoldfastCLI.ExitStatus
+        var exit: HoldfastProcesses.ExitStatus
         var output: String
         var errors: String
 

@@ -1,6 +1,6 @@
-import HoldfastCLI
 import HoldfastJournal
 import HoldfastPrimitives
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {

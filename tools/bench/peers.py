@@ -29,6 +29,7 @@ def arguments():
     parser.add_argument("--data", help="folder on the disk to be measured (default: a new one under /var/tmp)")
     # Given by tools/bench-peers.
     parser.add_argument("--holdfast", required=True, help=argparse.SUPPRESS)
+    parser.add_argument("--limits", required=True, help=argparse.SUPPRESS)
     parser.add_argument("--generator", required=True, help=argparse.SUPPRESS)
     parser.add_argument("--postgres-bin", default="", help=argparse.SUPPRESS)
     options = parser.parse_args()
@@ -95,11 +96,8 @@ class Run:
             shutil.rmtree(system.folder, ignore_errors=True)
 
     def measure_limits(self):
-        found = json.loads(load.output_of([
-            self.options.holdfast, "bench-limits", "--json", "--data", os.path.join(self.folder, "limits"),
-            "--seconds", "1"]))
-        for rate in [found["flushes"], *found["inserts"]]:
-            name = "a page and fdatasync" if rate.get("batch") is None else f"bare inserts, batches of {rate['batch']}"
+        found = json.loads(load.output_of([self.options.limits, os.path.join(self.folder, "limits")]))
+        for name, rate in found:
             sample = load.Sample(0, rate["operations_per_second"], rate["p50_milliseconds"], rate["p99_milliseconds"],
                                  system_cpu=rate["cpu_microseconds_per_operation"])
             self.limits.setdefault(name, []).append(sample)

@@ -1,8 +1,8 @@
 internal import Foundation
-internal import HoldfastEngine
 internal import HoldfastJSON
 package import HoldfastJournal
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 package import HoldfastShards
 
 /// The input of a restore, export or check: a journal's file, or the folder of a cluster's backup.
@@ -41,12 +41,11 @@ package struct BackupSource {
         self.manifest = manifest
         let size = (try? FileManager.default.attributesOfItem(atPath: path)[.size] as? Int) ?? nil
         guard let size else {
-            throw OperationFailure(
-                .journal, "corrupt", "\(path) is missing, and with it the backup. Nothing was made; try another one.")
+            throw OperationFailure.corrupt(
+                "\(path) is missing, and with it the backup. Nothing was made; try another one.")
         }
         guard size == manifest.fileBytes else {
-            throw OperationFailure(
-                .journal, "corrupt",
+            throw OperationFailure.corrupt(
                 "\(path) has \(size) bytes and had \(manifest.fileBytes) when the backup was made: it is "
                     + "\(size < manifest.fileBytes ? "cut short" : "not the same file"). Nothing was made; try another backup."
             )
@@ -69,18 +68,19 @@ package struct BackupSource {
                 "it belongs to cluster \(identity.cluster?.description ?? "none"), and its manifest to \(manifest.cluster)"
             )
         }
-        var held: [GroupID: LogIndex] = [:]
-        for shard in try reader.shards() { held[shard.group] = shard.lastIndex }
+        var lastIndexes: [GroupID: LogIndex] = [:]
+        for shard in try reader.shards() { lastIndexes[shard.group] = shard.lastIndex }
         for shard in manifest.shards {
             let (group, index) = (GroupID(shard.group), LogIndex(shard.index))
-            guard held[group] == index else {
+            guard lastIndexes[group] == index else {
                 throw damaged(
-                    "\(shard.shard) ends at entry \(held[group] ?? .zero), and by the manifest at \(shard.index)")
+                    "\(shard.shard) ends at entry \(lastIndexes[group] ?? .zero), and by the manifest at \(shard.index)"
+                )
             }
             guard index > .zero else { continue }
             let digest = try reader.digest(group, from: index, through: index, bytesMax: 1)
             if let damage = digest.damage { throw damaged("\(shard.shard): \(damage)") }
-            guard BackupManifest.text(of: digest.checksum) == shard.checksum else {
+            guard digest.checksum.paddedHex == shard.checksum else {
                 throw damaged("entry \(shard.index) of \(shard.shard) is not the one that the manifest names")
             }
         }
@@ -88,8 +88,7 @@ package struct BackupSource {
     }
 
     private func damaged(_ problem: String) -> OperationFailure {
-        OperationFailure(
-            .journal, "corrupt",
+        OperationFailure.corrupt(
             "\(path) is damaged and was not used: \(problem). Nothing was made. Try another backup; `holdfast journal verify --from` lists "
                 + "everything that is wrong with this one.")
     }
@@ -105,7 +104,7 @@ public struct BackupManifest: Codable, Hashable, Sendable {
     public var cluster: String
     /// ISO 8601, UTC.
     public var takenAt: String
-    /// How long the cluster held commands.
+    /// How long the cluster paused commands.
     public var heldMilliseconds: Int64
     /// The journal with all shards, beside this file.
     public var file = Self.journalName
@@ -139,11 +138,9 @@ public struct BackupManifest: Codable, Hashable, Sendable {
         case fileBytes = "file_bytes"
     }
 
-    package static func text(of checksum: UInt64) -> String {
-        let digits = String(checksum, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+}
 
+extension BackupManifest {
     /// Reads the manifest of a backup's folder.
     init(folder: String) throws(OperationFailure) {
         let path = folder + "/" + Self.name
@@ -152,39 +149,25 @@ public struct BackupManifest: Codable, Hashable, Sendable {
                 "\(folder) is no backup of a cluster: there is no \(Self.name) in it. `holdfast cluster backup` makes one"
             )
         }
-        let known: Self
-        do throws(JSONError) {
+        do {
             // The format first: a newer manifest may have other fields.
             let format = try JSONValue.parse([UInt8](bytes))["format"]?.integer ?? 0
-            known =
-                format > Self.newestFormat
-                ? Self(newer: Int(clamping: format)) : try JSON.decode(Self.self, from: [UInt8](bytes))
+            if format > Self.newestFormat {
+                throw OperationFailure.newerVersion(folder, "format \(format)", supported: Self.newestFormat)
+            }
+            self = try JSON.decode(Self.self, from: [UInt8](bytes))
+        } catch let failure as OperationFailure {
+            throw failure
         } catch {
-            throw OperationFailure(
-                .journal, "corrupt", "\(path) is damaged or cut short: \(error). Nothing was made; try another backup.")
+            throw OperationFailure.corrupt(
+                "\(path) is damaged or cut short: \(error). Nothing was made; try another backup.")
         }
-        self = known
-        if format > Self.newestFormat { throw .newerBackup(folder, "format \(format)", "\(Self.newestFormat)") }
         guard format == 1, !file.contains("/"), !shards.isEmpty else {
-            throw OperationFailure(.journal, "corrupt", "\(path) makes no sense. Nothing was made; try another backup.")
+            throw OperationFailure.corrupt("\(path) makes no sense. Nothing was made; try another backup.")
         }
         if schema > JournalFile.newestSchema {
-            throw .newerBackup(folder, "schema \(schema)", "\(JournalFile.newestSchema)")
+            throw .newerVersion(folder, "schema \(schema)", supported: JournalFile.newestSchema)
         }
-    }
-
-    /// Of which nothing but its format is known.
-    private init(newer format: Int) {
-        self.init(cluster: "", takenAt: "", heldMilliseconds: 0, fileBytes: 0, shards: [])
-        self.format = format
-    }
-
-    init(cluster: String, takenAt: String, heldMilliseconds: Int64, fileBytes: Int, shards: [Shard]) {
-        self.cluster = cluster
-        self.takenAt = takenAt
-        self.heldMilliseconds = heldMilliseconds
-        self.fileBytes = fileBytes
-        self.shards = shards
     }
 
     /// Writes the manifest for people to read as well, a shard a line, and flushes it.
@@ -203,11 +186,10 @@ public struct BackupManifest: Codable, Hashable, Sendable {
     }
 }
 
-extension OperationFailure {
-    fileprivate static func newerBackup(_ path: String, _ found: String, _ known: String) -> OperationFailure {
-        OperationFailure(
-            .unreadable, "newer-version",
-            "\(path) was written by a newer version of Holdfast: \(found), and this one knows \(known). It was not touched. Install that version."
-        )
+extension UInt64 {
+    /// 16 hexadecimal digits.
+    package var paddedHex: String {
+        let digits = String(self, radix: 16)
+        return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }

@@ -1,9 +1,9 @@
 internal import Foundation
-internal import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJournal
 public import HoldfastNode
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Backups of running clusters, and new clusters made from them: what `holdfast cluster backup`, `journal verify`,
@@ -17,11 +17,11 @@ internal import HoldfastShards
 public enum Backups {
     /// Copies all shards of a running cluster, as of one moment, into a new folder, and verifies the copy.
     ///
-    /// All shards hold commands for some milliseconds. What was answered before that is in the backup, what was sent
+    /// All shards pause commands for some milliseconds. What was answered before that is in the backup, what was sent
     /// after it is not.
     /// - Parameters:
     ///   - folder: must not exist. On return it is complete and durable; after an error it does not exist.
-    ///   - timeout: how long to try to hold the shards.
+    ///   - timeout: how long to try to pause the shards.
     /// - Returns: the backup's manifest.
     @discardableResult
     public static func take(
@@ -42,12 +42,11 @@ public enum Backups {
         _ cluster: Cluster, into folder: String, within limit: Duration, released: () -> Void = {},
         copying: @escaping OperationProgress, verifying: @escaping OperationProgress = { _, _ in }
     ) async throws -> BackupManifest {
-        let cut = try await ClusterCut.take(of: cluster, within: limit)
+        let cut = try await ConsistentCut.take(of: cluster, within: limit)
         released()
         let time = ISO8601DateFormatter().string(from: Date())
-        let file = try JournalFile.open(directory: folder)
+        let file = try JournalFile.openRecovered(directory: folder)
         do {
-            _ = try file.recover()
             var copy = ClusterCopy(of: cluster, at: cut, progress: copying)
             try await copy.write(to: file)
             try file.close()
@@ -65,7 +64,7 @@ public enum Backups {
             shards: cut.shards.map { shard in
                 BackupManifest.Shard(
                     shard: shard.name, group: shard.group.rawValue, index: shard.point.index.rawValue,
-                    term: shard.point.term.rawValue, checksum: BackupManifest.text(of: shard.point.checksum))
+                    term: shard.point.term.rawValue, checksum: shard.point.checksum.paddedHex)
             })
         try manifest.write(to: folder)
         // Reads the result like a restore does.

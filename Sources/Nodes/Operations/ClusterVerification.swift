@@ -1,8 +1,8 @@
 internal import HoldfastDirectory
-internal import HoldfastEngine
 internal import HoldfastEntities
 package import HoldfastNode
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 
 /// Compares the replicas of every shard: each node reads its own journal and reports checksums.
 ///
@@ -12,7 +12,7 @@ package struct ClusterVerification {
     package struct Report: Encodable {
         package var cluster: String
         package var sound: Bool
-        package var shards: [Shard] = []
+        package var shards: [ShardResult] = []
         package var problems: [String] = []
         /// Entities with different states on different replicas.
         package var differing: [String] = []
@@ -21,7 +21,7 @@ package struct ClusterVerification {
         /// What could not be checked.
         package var unchecked: [String] = []
 
-        package struct Shard: Encodable {
+        package struct ShardResult: Encodable {
             package var shard: String
             /// The last entry that all replicas were compared at.
             package var index: UInt64
@@ -72,16 +72,16 @@ package struct ClusterVerification {
         _ shard: ClusterStatus.ShardState, on nodes: [NodeID], _ report: inout Report,
         progress: @escaping @Sendable (Int64) -> Void
     ) async throws {
-        var standings: [(node: NodeID, standing: ReplicaStanding)] = []
+        var replicas: [(node: NodeID, log: ReplicaStanding)] = []
         for node in nodes {
             do throws(Failure) {
-                standings.append((node, try await cluster.standing(of: shard.group, on: node, timeout: limit)))
+                replicas.append((node, try await cluster.standing(of: shard.group, on: node, timeout: limit)))
             } catch {
                 report.unchecked.append("\(shard.shard) on node \(node): \(error.message)")
             }
         }
-        guard let end = standings.map(\.standing.committed).min(), end > .zero else { return }
-        let first = standings.map(\.standing.first).max() ?? end
+        guard let end = replicas.map(\.log.committed).min(), end > .zero else { return }
+        let first = replicas.map(\.log.first).max() ?? end
         // The checksum of the last trimmed entry is known from the checkpoint.
         let start = first == end.next ? end : first
         guard start <= end else {
@@ -92,34 +92,34 @@ package struct ClusterVerification {
         let from = isQuick ? end : start
         let cluster = cluster
         let limit = limit
-        let walks = await withTaskGroup(of: Walk.self) { group in
-            for (position, item) in standings.enumerated() {
+        let scans = await withTaskGroup(of: LogScan.self) { group in
+            for (position, item) in replicas.enumerated() {
                 group.addTask {
-                    await Self.walk(cluster, shard.group, item.node, from: from, through: end, limit) { index in
+                    await Self.scan(cluster, shard.group, item.node, from: from, through: end, limit) { index in
                         if position == 0 { progress(Int64(clamping: index.rawValue)) }
                     }
                 }
             }
-            var walks: [Walk] = []
-            for await walk in group { walks.append(walk) }
-            return walks.sorted { $0.node < $1.node }
+            var scans: [LogScan] = []
+            for await scan in group { scans.append(scan) }
+            return scans.sorted { $0.node < $1.node }
         }
-        for walk in walks {
-            if let damage = walk.damage { report.problems.append("\(shard.shard) on node \(walk.node): \(damage)") }
-            if let trouble = walk.trouble { report.unchecked.append("\(shard.shard) on node \(walk.node): \(trouble)") }
+        for scan in scans {
+            if let damage = scan.damage { report.problems.append("\(shard.shard) on node \(scan.node): \(damage)") }
+            if let failure = scan.failure { report.unchecked.append("\(shard.shard) on node \(scan.node): \(failure)") }
         }
-        let whole = walks.filter { $0.damage == nil && $0.trouble == nil }
-        for other in whole.dropFirst() where other.checksum != whole[0].checksum {
-            let first = try await firstDifference(shard.group, whole[0].node, other.node, from: start, through: end)
+        let complete = scans.filter { $0.damage == nil && $0.failure == nil }
+        for other in complete.dropFirst() where other.checksum != complete[0].checksum {
+            let first = try await firstDifference(shard.group, complete[0].node, other.node, from: start, through: end)
             report.problems.append(
-                "\(shard.shard): nodes \(whole[0].node) and \(other.node) hold different histories from entry \(first) on"
+                "\(shard.shard): nodes \(complete[0].node) and \(other.node) hold different histories from entry \(first) on"
             )
         }
         report.shards.append(
-            Report.Shard(
+            Report.ShardResult(
                 shard: shard.shard, index: end.rawValue,
-                checksum: whole.first.map { BackupManifest.text(of: $0.checksum) },
-                nodes: whole.map(\.node.rawValue)))
+                checksum: complete.first.map { $0.checksum.paddedHex },
+                nodes: complete.map(\.node.rawValue)))
     }
 
     private func compareStates(
@@ -135,10 +135,10 @@ package struct ClusterVerification {
         let questions = try await cluster.questions(about: id.kind, timeout: limit)
         var after: [UInt8] = []
         // With many writes, a replica may have taken its next checkpoint before it is asked.
-        for _ in 0..<Self.marksMax {
-            let mark = try await questions.mark(id.number)
-            guard mark > .zero else { return }
-            while let pages = try await states(of: shard.group, on: nodes, at: mark, after: after) {
+        for _ in 0..<Self.attemptsMax {
+            let index = try await questions.mark(id.number)
+            guard index > .zero else { return }
+            while let pages = try await states(of: shard.group, on: nodes, at: index, after: after) {
                 let found = StateDigests.compare(pages)
                 report.states += found.count
                 report.differing += found.differing.map { "\(id.kind)/\(String(decoding: $0, as: UTF8.self))" }
@@ -149,57 +149,57 @@ package struct ClusterVerification {
         throw Failure(.unavailable, "too much happens to it for a comparison; try again when there is less load")
     }
 
-    private static let marksMax = 8
+    private static let attemptsMax = 8
 
     /// Nil if one of the nodes has a newer checkpoint.
-    private func states(of group: GroupID, on nodes: [NodeID], at mark: LogIndex, after: [UInt8]) async throws(Failure)
+    private func states(of group: GroupID, on nodes: [NodeID], at index: LogIndex, after: [UInt8]) async throws(Failure)
         -> [StateDigests]?
     {
         var pages: [StateDigests] = []
         let end = ContinuousClock.now + limit
         for node in nodes {
-            var page = try await cluster.states(of: group, on: node, at: mark, after: after, timeout: limit)
-            while page.index < mark {
+            var page = try await cluster.states(of: group, on: node, at: index, after: after, timeout: limit)
+            while page.index < index {
                 guard ContinuousClock.now < end else {
-                    throw Failure(.timedOut, "node \(node) has written no checkpoint at entry \(mark)")
+                    throw Failure(.timedOut, "node \(node) has written no checkpoint at entry \(index)")
                 }
                 do { try await Task.sleep(for: .milliseconds(20)) } catch {
                     throw Failure(.unavailable, "it was interrupted")
                 }
-                page = try await cluster.states(of: group, on: node, at: mark, after: after, timeout: limit)
+                page = try await cluster.states(of: group, on: node, at: index, after: after, timeout: limit)
             }
-            guard page.index == mark else { return nil }
+            guard page.index == index else { return nil }
             pages.append(page)
         }
         return pages
     }
 
-    private struct Walk: Sendable {
+    private struct LogScan: Sendable {
         var node: NodeID
         var checksum: UInt64 = 0
         var damage: String?
-        var trouble: String?
+        var failure: String?
     }
 
-    private static func walk(
+    private static func scan(
         _ cluster: Cluster, _ group: GroupID, _ node: NodeID, from: LogIndex, through end: LogIndex, _ limit: Duration,
         progress: @Sendable (LogIndex) -> Void
-    ) async -> Walk {
-        var walk = Walk(node: node)
+    ) async -> LogScan {
+        var scan = LogScan(node: node)
         var next = from
-        while next <= end, walk.damage == nil {
+        while next <= end, scan.damage == nil {
             do throws(Failure) {
                 let digest = try await cluster.digest(of: group, on: node, from: next, through: end, timeout: limit)
-                walk.checksum = digest.checksum
-                walk.damage = digest.damage
+                scan.checksum = digest.checksum
+                scan.damage = digest.damage
                 next = digest.index.next
                 progress(digest.index)
             } catch {
-                walk.trouble = error.message
-                return walk
+                scan.failure = error.message
+                return scan
             }
         }
-        return walk
+        return scan
     }
 
     /// The lowest index at which the two have different checksums; they do at `through`.
@@ -214,5 +214,27 @@ package struct ClusterVerification {
             if one.checksum == other.checksum { low = middle.next } else { high = middle }
         }
         return low
+    }
+}
+
+extension ClusterVerification.Report {
+    /// - Throws: code 1 for damage or a difference, 69 if a part could not be checked.
+    package func check() throws(OperationFailure) {
+        if let first = problems.first {
+            throw OperationFailure(
+                .findings, "corrupt",
+                "the journals of this cluster are not what they should be: \(first)\(problems.count > 1 ? " … and \(problems.count - 1) more" : ""). "
+                    + "Bring the damaged node back from the others: holdfast node repair --data DIR --seed HOST:PORT")
+        }
+        if let first = differing.first {
+            throw OperationFailure(
+                .findings, "states-differ",
+                "the replicas have made different states of the same events: of \(first)\(differing.count > 1 ? " and \(differing.count - 1) more" : ""). If all nodes run "
+                    + "the same program, make them again: holdfast entity remake KIND ID")
+        }
+        if let first = unchecked.first {
+            throw OperationFailure(
+                .unavailable, "unchecked", "not everything could be checked: \(first). What was checked is sound.")
+        }
     }
 }

@@ -13,15 +13,7 @@ package enum DurableFile {
     }
 
     package static func fill(_ file: Int32, _ bytes: [UInt8], _ path: String) throws(OperationFailure) {
-        var written = 0
-        while written < bytes.count {
-            let count = bytes.withUnsafeBytes {
-                Foundation.write(file, $0.baseAddress! + written, bytes.count - written)
-            }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else { throw failed(path) }
-            written += count
-        }
+        guard writeAll(bytes, to: file) else { throw failed(path) }
     }
 
     package static func rename(_ from: String, to path: String) throws(OperationFailure) {
@@ -38,6 +30,67 @@ package enum DurableFile {
 
     package static func parent(of path: String) -> String {
         URL(fileURLWithPath: path).deletingLastPathComponent().path
+    }
+
+    /// A file's real path: follows links, also to files that do not exist yet.
+    package static func resolved(_ path: String) throws(OperationFailure) -> String {
+        var path = path
+        // The same limit as in Linux.
+        for _ in 0..<40 {
+            guard let link = try? FileManager.default.destinationOfSymbolicLink(atPath: path) else { return path }
+            path = link.hasPrefix("/") ? link : parent(of: path) + "/" + link
+        }
+        throw OperationFailure.cannotWrite("\(path) is a link that leads to itself. Nothing was changed.")
+    }
+
+    /// Gives a file its name, unless that exists.
+    package static func place(_ from: String, as path: String) throws(OperationFailure) {
+        if link(from, path) == 0 {
+            unlink(from)
+        } else {
+            guard errno != EEXIST else {
+                throw OperationFailure.cannotWrite(
+                    "there is a file \(path) by now, and none is replaced. Name another one.")
+            }
+            // The file system does not support hard links.
+            guard Foundation.rename(from, path) == 0 else { throw failed(path) }
+        }
+        try flushFolder(parent(of: path))
+    }
+
+    /// Creates a folder and its parents if missing.
+    /// - Parameter remedy: what to do if that fails.
+    package static func makeFolder(_ path: String, otherwise remedy: String) throws(OperationFailure) {
+        do {
+            try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+        } catch {
+            throw notMade(path, error, remedy)
+        }
+    }
+
+    /// A folder that is deleted when the command ends.
+    package static func makeTemporaryFolder(_ name: String, otherwise remedy: String) throws(OperationFailure)
+        -> TemporaryFolder
+    {
+        do { return try TemporaryFolder(name) } catch {
+            throw notMade("\(FileManager.default.temporaryDirectory.path)/\(name)", error, remedy)
+        }
+    }
+
+    private static func notMade(_ path: String, _ error: any Error, _ remedy: String) -> OperationFailure {
+        OperationFailure.cannotWrite(
+            "the folder \(path) cannot be made: \(reason(error)). Nothing was made. \(remedy)"
+        )
+    }
+
+    /// The system's message for an error that Foundation throws.
+    package static func reason(_ error: any Error) -> String {
+        let error = error as NSError
+        let cause = (error.userInfo[NSUnderlyingErrorKey] as? any Error).map { $0 as NSError }
+        guard let cause, cause.domain == NSPOSIXErrorDomain, let code = Int32(exactly: cause.code) else {
+            return error.localizedDescription
+        }
+        return errorText(code)
     }
 
     /// - Parameters:

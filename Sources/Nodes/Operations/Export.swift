@@ -1,16 +1,14 @@
 internal import Foundation
 internal import HoldfastDirectory
-internal import HoldfastEngine
 internal import HoldfastJSON
 package import HoldfastJournal
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
 /// Exports a journal or a backup as lines of JSON.
-package enum Exportation {
-    /// Entries read at once.
-    private static let batchBytes = 1 << 20
+package enum Exporter {
 
     /// Passes every line of an export to `line`, in order and with its line end.
     /// - Returns: the number of entries.
@@ -24,7 +22,7 @@ package enum Exportation {
             lines += 1
             try line(bytes)
         }
-        let directory = try OldDirectory(reader).state
+        let directory = try reader.replayDirectory()
         let total = try reader.rowCountMax()
         try write(
             ExportLine.Header(
@@ -44,17 +42,13 @@ package enum Exportation {
                 try write(start)
                 next = checkpoint.point.index.next
             }
-            while next <= shard.lastIndex {
-                let read = try reader.entries(shard.group, from: next, through: shard.lastIndex, bytesMax: batchBytes)
-                    .entries
-                guard let last = read.last else { break }
+            try reader.forEachBatch(of: shard, from: next) { read in
                 for entry in read { try write(ExportLine.Body(entry, of: shard.shard)) }
                 entries += read.count
                 progress(Int64(entries), total)
-                next = last.index.next
             }
         }
-        try write(ExportLine.End(lines: lines, digest: BackupManifest.text(of: digest)))
+        try write(ExportLine.End(lines: lines, digest: digest.paddedHex))
         return entries
     }
 }
@@ -168,10 +162,10 @@ extension ExportLine.Body {
             key = text
         case .session(let request):
             session = Session(
-                client: BackupManifest.text(of: request.client), opened: request.opened, number: request.number,
+                client: request.client.paddedHex, opened: request.opened, number: request.number,
                 acknowledgedBelow: request.acknowledgedBelow)
         }
-        fingerprint = BackupManifest.text(of: record.fingerprint)
+        fingerprint = record.fingerprint.paddedHex
         if !record.reply.isEmpty {
             guard let reply = try? JSONText(record.reply) else { return false }
             self.reply = reply
@@ -191,10 +185,10 @@ extension ExportLine.Body {
     }
 
     /// The fields of format 2.
-    private func details() throws(BrokenLine) -> EntryRecord.Details? {
+    private func details() throws(InvalidLine) -> EntryRecord.Details? {
         guard let age else { return nil }
         guard let version, let salt = salt.flatMap(UniqueID.init) else {
-            throw BrokenLine("a record with an age has a version and a salt")
+            throw InvalidLine("a record with an age has a version and a salt")
         }
         return EntryRecord.Details(
             age: ShardAge(milliseconds: age), version: version, salt: salt, metadata: metadata?.bytes ?? [],
@@ -203,26 +197,26 @@ extension ExportLine.Body {
 
     /// The record that the line describes.
     /// - Throws: what is wrong with it.
-    func record() throws(BrokenLine) -> EntryRecord {
+    func record() throws(InvalidLine) -> EntryRecord {
         guard let entity, let revision, let events, let fingerprint, let recordedAt else {
-            throw BrokenLine("a record has entity, revision, events, fingerprint and recorded_at")
+            throw InvalidLine("a record has entity, revision, events, fingerprint and recorded_at")
         }
         let details = try details()
         guard Limits.entityIDBytes.contains(entity.utf8.count) || (details != nil && entity.isEmpty) else {
-            throw BrokenLine("an entity id has 1 to 512 bytes")
+            throw InvalidLine("an entity id has 1 to 512 bytes")
         }
-        guard let hash = UInt64(fingerprint, radix: 16) else { throw BrokenLine("the fingerprint is not hexadecimal") }
-        guard let time = WallTime(iso8601: recordedAt) else { throw BrokenLine("recorded_at is no time") }
+        guard let hash = UInt64(fingerprint, radix: 16) else { throw InvalidLine("the fingerprint is not hexadecimal") }
+        guard let time = WallTime(iso8601: recordedAt) else { throw InvalidLine("recorded_at is no time") }
         guard events.bytes.first == UInt8(ascii: "["), events.bytes.count <= 4 * Limits.payloadBytesMax else {
-            throw BrokenLine("events is no list")
+            throw InvalidLine("events is no list")
         }
         var request: RequestID?
         if let key {
-            guard Limits.requestKeyBytes.contains(key.utf8.count) else { throw BrokenLine("a key has 1 to 255 bytes") }
+            guard Limits.requestKeyBytes.contains(key.utf8.count) else { throw InvalidLine("a key has 1 to 255 bytes") }
             request = .key(Array(key.utf8))
         } else if let session {
             guard let client = UInt64(session.client, radix: 16) else {
-                throw BrokenLine("the client is not hexadecimal")
+                throw InvalidLine("the client is not hexadecimal")
             }
             request = .session(
                 SessionRequest(
@@ -237,7 +231,7 @@ extension ExportLine.Body {
 }
 
 /// Why a line of an import cannot be used.
-struct BrokenLine: Error {
+struct InvalidLine: Error {
     var reason: String
     init(_ reason: String) { self.reason = reason }
 }

@@ -4,6 +4,7 @@ internal import HoldfastEngine
 internal import HoldfastJSON
 internal import HoldfastJournal
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -16,9 +17,8 @@ enum NewCluster {
     ///
     /// - Parameter folder: must not exist.
     static func make(in folder: String, _ fill: (JournalFile, UniqueID) throws -> Void) throws {
-        let file = try JournalFile.open(directory: folder)
+        let file = try JournalFile.openRecovered(directory: folder)
         do {
-            _ = try file.recover()
             try fill(file, UniqueID.random())
             try file.close()
         } catch {
@@ -29,7 +29,7 @@ enum NewCluster {
         defer { made.close() }
         let found = try made.verify()
         guard found.isSound else {
-            throw OperationFailure(.journal, "corrupt", "what was written reads back wrong: \(found.problems[0])")
+            throw OperationFailure.corrupt("what was written reads back wrong: \(found.problems[0])")
         }
     }
 
@@ -77,19 +77,16 @@ enum NewCluster {
 
 /// A shard's log with new members: entries keep their content and get new checksums.
 struct NewLog {
-    let configuration: Configuration
     private(set) var next = LogIndex(1)
     /// Of the newest entry.
     private(set) var term = Term(1)
     private var checksum: UInt64 = 0
 
-    init(configuration: Configuration) { self.configuration = configuration }
-
-    /// Appends the next entry. Configurations are emptied, as their members belong to another cluster.
+    /// Appends the next entry. Configurations are replaced, as their members belong to another cluster.
     mutating func append(term: Term, _ type: EntryType, _ payload: [UInt8]) -> Entry {
         let new = Entry(
             following: checksum, term: term, index: next, type: type,
-            payload: type == .configuration ? configuration.encoded() : payload)
+            payload: type == .configuration ? NewCluster.alone.encoded() : payload)
         checksum = new.checksum
         self.term = term
         next = next.next
@@ -100,7 +97,7 @@ struct NewLog {
     func moved(_ checkpoint: WholeCheckpoint) -> WholeCheckpoint {
         var moved = checkpoint
         moved.point.checksum = checksum
-        moved.point.configuration = configuration
+        moved.point.configuration = NewCluster.alone
         moved.state.checksum = checksum
         return moved
     }
@@ -114,36 +111,62 @@ struct NewLog {
     }
 }
 
-/// The directory in a journal: its checkpoint and the entries after it.
-struct OldDirectory {
-    private(set) var state = DirectoryState()
+extension ShardRecord {
+    /// The shard's group in a new cluster.
+    var newGroup: GroupDescriptor {
+        GroupDescriptor(group: group, kind: kind, number: number, configuration: NewCluster.alone)
+    }
+}
 
-    init(_ reader: JournalReader) throws {
-        guard let replica = try reader.shards().first(where: { $0.group == .directory }) else {
-            throw OperationFailure(
-                .noSuchThing, "not-found",
-                "\(reader.path) has no directory: its node had not joined a cluster yet. There is nothing to restore.")
+extension JournalFile {
+    /// Payload bytes that a copy reads, or writes in one transaction.
+    static let copyBatchBytes = 4 << 20
+
+    /// Opens a journal, ready for writing.
+    package static func openRecovered(directory: String, options: JournalOptions = JournalOptions()) throws
+        -> JournalFile
+    {
+        let file = try open(directory: directory, options: options)
+        do { _ = try file.recover() } catch {
+            try? file.close()
+            throw error
         }
-        var next = LogIndex(1)
-        if let checkpoint = try reader.checkpoint(of: .directory) {
-            next = checkpoint.point.index.next
-            if let row = checkpoint.state.entities.first {
-                state = try JSON.decode(DirectoryState.self, from: row.stored().state)
-            }
-        }
-        while next <= replica.lastIndex {
-            let entries = try reader.entries(.directory, from: next, through: replica.lastIndex, bytesMax: 1 << 20)
+        return file
+    }
+}
+
+extension JournalReader {
+    /// Reads a replica's log in batches, none of which is empty.
+    func forEachBatch(
+        of replica: ShardStatus, from first: LogIndex, through last: LogIndex? = nil, _ body: ([Entry]) throws -> Void
+    ) throws {
+        let last = last ?? replica.lastIndex
+        var next = first
+        while next <= last {
+            let batch = try entries(replica.group, from: next, through: last, bytesMax: JournalFile.copyBatchBytes)
                 .entries
-            guard let last = entries.last else { break }
+            guard let end = batch.last else { return }
+            try body(batch)
+            next = end.index.next
+        }
+    }
+
+    /// The directory's state, from its checkpoint and the entries after it.
+    func replayDirectory() throws -> DirectoryState {
+        let noCluster = OperationFailure.noSuchThing("\(path) has no data: its node had not joined a cluster yet.")
+        guard let replica = try shards().first(where: { $0.group == .directory }) else { throw noCluster }
+        var state = DirectoryState()
+        let checkpoint = try checkpoint(of: .directory)
+        if let row = checkpoint?.state.entities.first {
+            state = try JSON.decode(DirectoryState.self, from: row.stored().state)
+        }
+        try forEachBatch(of: replica, from: checkpoint?.point.index.next ?? LogIndex(1)) { entries in
             for entry in entries where entry.type == .record {
                 let record = try EntryRecord(encoded: entry.payload)
                 for event in try JSON.decode([DirectoryEvent].self, from: record.events) { state.apply(event) }
             }
-            next = last.index.next
         }
-        guard state.isFounded else {
-            throw OperationFailure(
-                .noSuchThing, "not-found", "\(reader.path) belongs to no cluster yet. There is nothing to restore.")
-        }
+        guard state.isFounded else { throw noCluster }
+        return state
     }
 }

@@ -1,10 +1,10 @@
 internal import Foundation
 package import HoldfastDirectory
-package import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJournal
 public import HoldfastNode
 package import HoldfastPrimitives
+package import HoldfastProtocol
 internal import Logging
 
 /// Replaces a node whose folder is damaged or an old copy; `holdfast node repair` for programs.
@@ -30,9 +30,9 @@ public struct NodeReplacement: Hashable, Sendable {
     /// without it. On return the new node has stopped, and is started as the old one was.
     /// - Parameters:
     ///   - configuration: with which the node is started, and at least one seed. The node must not run.
-    ///   - old: the old node's number or name, for a journal that cannot say it any more.
+    ///   - old: the old node's number or name, if its journal is unreadable.
     ///   - timeout: how long to wait for the replicas. After that the new node can still be started, and goes on.
-    ///   - progress: replicas that are whole, of all.
+    ///   - progress: replicas that are complete, of all.
     /// - Throws: `.refused` for a node that runs, `.unavailable` if its peers cannot agree to replace it.
     public static func run(
         _ configuration: NodeConfiguration, kinds: [any Entity.Type], replacing old: String? = nil,
@@ -87,10 +87,10 @@ public struct NodeReplacement: Hashable, Sendable {
             if let status = try? await node.status(timeout: .seconds(2)) {
                 let isGone = status.members.first { $0.node == old.id }.map { $0.status == .removed } ?? true
                 if isGone, status.isSettled { return }
-                let whole = status.shards.count {
+                let complete = status.shards.count {
                     $0.owner != nil && $0.voters == $0.wanted && !$0.voters.contains(old.id)
                 }
-                progress(Int64(whole), Int64(status.shards.count))
+                progress(Int64(complete), Int64(status.shards.count))
             }
             try await clock.sleep(for: .milliseconds(100))
         }
@@ -107,9 +107,9 @@ public struct NodeReplacement: Hashable, Sendable {
 }
 
 /// Finds the member to replace, and checks whether that is possible. Changes nothing.
-enum MemberLookup {
+private enum MemberLookup {
     /// How long a node that was just stopped may still appear to be reachable.
-    private static let patience = Duration.seconds(15)
+    private static let timeLimit = Duration.seconds(15)
 
     /// - Parameters:
     ///   - identity: the journal's, if it can be read.
@@ -128,30 +128,19 @@ enum MemberLookup {
                 "no healthy peer answers: \(error.message) \(data) was left as it is. Without any peer, restore a backup: "
                     + "holdfast journal restore --from BACKUP --data NEW-FOLDER")
         }
-        do {
-            let address = configuration.advertisedAddress ?? configuration.listenAddress
-            let member = try await find(identity, named: name, address: address, in: data, cluster)
-            await cluster.close()
+        let address = configuration.advertisedAddress ?? configuration.listenAddress
+        return try await cluster.closing { cluster in
+            let map = try await cluster.clusterMap()
+            if let own = identity?.cluster, own != map.cluster {
+                throw OperationFailure(
+                    .refused, "other-cluster",
+                    "\(data) belongs to cluster \(own), and the seeds are nodes of another one, \(map.cluster). Nothing was changed."
+                )
+            }
+            let member = try member(identity, named: name, address: address, in: data, map)
+            try await check(member, in: data, cluster)
             return member
-        } catch {
-            await cluster.close()
-            throw error
         }
-    }
-
-    private static func find(
-        _ identity: FileIdentity?, named name: String?, address: String, in data: String, _ cluster: Cluster
-    ) async throws -> Member {
-        let map = try await cluster.clusterMap()
-        if let own = identity?.cluster, own != map.cluster {
-            throw OperationFailure(
-                .refused, "other-cluster",
-                "\(data) belongs to cluster \(own), and the seeds are nodes of another one, \(map.cluster). Nothing was changed."
-            )
-        }
-        let member = try member(identity, named: name, address: address, in: data, map)
-        try await check(member, in: data, cluster)
-        return member
     }
 
     private static func member(
@@ -176,7 +165,7 @@ enum MemberLookup {
     /// Refuses if a shard would lose its majority, or if the node runs.
     private static func check(_ member: Member, in data: String, _ cluster: Cluster) async throws {
         let clock = ContinuousClock()
-        let end = clock.now + patience
+        let end = clock.now + timeLimit
         var status = try await status(of: cluster)
         while member.status != .removed, status.members.contains(where: { $0.node == member.id && $0.isReachable }) {
             // Asks the node itself, as the others may not have noticed its end yet.
@@ -220,9 +209,9 @@ enum MemberLookup {
 
 /// Keeps a node's files under another name while a new node replaces it.
 ///
-/// The whole folder is renamed if possible. Otherwise (for a mount point, the working folder, or a parent without write
+/// The complete folder is renamed if possible. Otherwise (for a mount point, the working folder, or a parent without write
 /// permission) the files are moved to a folder within it.
-struct SetAside {
+private struct SetAside {
     /// The node's folder.
     let folder: String
     /// Where its files are now.
@@ -316,5 +305,19 @@ extension ClusterMap {
                 "\(shard.kind) has \(kind.shards) shards, \(shard.kind)/0 to \(shard.kind)/\(kind.shards - 1)")
         }
         return GroupID(kind.firstGroup.rawValue + UInt32(shard.number))
+    }
+}
+
+extension Cluster {
+    /// Runs `body`, and closes the connections, also after an error.
+    package func closing<Value>(after body: (Cluster) async throws -> Value) async throws -> Value {
+        do {
+            let value = try await body(self)
+            await close()
+            return value
+        } catch {
+            await close()
+            throw error
+        }
     }
 }

@@ -1,5 +1,4 @@
 internal import HoldfastDirectory
-internal import HoldfastEngine
 package import HoldfastEntities
 internal import HoldfastJSON
 package import HoldfastJournal
@@ -55,9 +54,22 @@ public struct OperationFailure: Error, Hashable {
     package static func noSuchThing(_ message: String) -> OperationFailure {
         OperationFailure(.noSuchThing, "not-found", message)
     }
-}
 
-extension OperationFailure {
+    package static func corrupt(_ message: String) -> OperationFailure {
+        OperationFailure(.journal, "corrupt", message)
+    }
+
+    package static func cannotWrite(_ message: String) -> OperationFailure {
+        OperationFailure(.journal, "cannot-write", message)
+    }
+
+    static func newerVersion(_ path: String, _ found: String, supported: Int) -> OperationFailure {
+        OperationFailure(
+            .unreadable, "newer-version",
+            "\(path) was written by a newer version of Holdfast: it has \(found), and this version reads up to "
+                + "\(supported). Nothing was changed. Install the newer version.")
+    }
+
     /// Converts a known error; nil for others.
     package init?(of error: any Error) {
         switch error {

@@ -5,6 +5,7 @@ internal import HoldfastJSON
 package import HoldfastJournal
 package import HoldfastNode
 package import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -34,57 +35,55 @@ package struct Restoration {
     private let old: DirectoryState
     private let replicas: [String: ShardStatus]
     /// The end of each shard; empty without `--until`.
-    private let cuts: [GroupID: RestoreCut]
+    private let points: [GroupID: RestorePoint]
     /// Shards that the source lacks.
     package let missing: [String]
     package private(set) var summary = Summary(cluster: "")
     private let erasures: ErasureList?
     private var progress: (Int64) -> Void = { _ in }
 
-    /// Payload bytes read and written at a time.
-    private static let batchBytes = 4 << 20
-
     package init(_ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil) throws {
         self.source = source
         self.erasures = erasures
         if erasures != nil { summary.erased = 0 }
-        old = try OldDirectory(source).state
+        old = try source.replayDirectory()
         var replicas: [String: ShardStatus] = [:]
         for shard in try source.shards() where shard.group != .directory { replicas[shard.shard] = shard }
         self.replicas = replicas
-        missing = old.shards.map { "\($0.kind)/\($0.number)" }.filter { replicas[$0] == nil }
-        cuts =
-            try until.map { try Self.cuts(of: replicas.values.sorted { $0.group < $1.group }, in: source, until: $0) }
+        missing = old.shards.map(\.name).filter { replicas[$0] == nil }
+        points =
+            try until.map { try Self.points(of: replicas.values.sorted { $0.group < $1.group }, in: source, until: $0) }
             ?? [:]
         summary.missing = missing
         summary.shards = old.shards.count
         guard until != nil else { return }
-        let short = cuts.values.filter { $0.leftOut > 0 }
+        let short = points.values.filter { $0.leftOut > 0 }
         summary.leftOut = short.reduce(0) { $0 + $1.leftOut }
         summary.leftOutShards = short.count
         summary.leftOutFrom = short.compactMap(\.leftOutTimes?.lowerBound).min().map(Self.text)
         summary.leftOutTo = short.compactMap(\.leftOutTimes?.upperBound).max().map(Self.text)
-        summary.clockAhead = cuts.values.reduce(0) { $0 + $1.ahead }
+        summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
     }
 
     private static func text(_ time: WallTime) -> String { Timestamp.iso8601(milliseconds: time.milliseconds) }
 
     /// - Throws: `.refused`, with the earliest possible moment, if a shard was trimmed after the requested one.
-    private static func cuts(of replicas: [ShardStatus], in source: JournalReader, until: WallTime) throws -> [GroupID:
-        RestoreCut]
+    private static func points(of replicas: [ShardStatus], in source: JournalReader, until: WallTime) throws
+        -> [GroupID:
+        RestorePoint]
     {
-        var cuts: [GroupID: RestoreCut] = [:]
+        var points: [GroupID: RestorePoint] = [:]
         var trimmed: [ShardStatus] = []
         for replica in replicas {
             let isTrimmed = replica.firstIndex > LogIndex(1)
             if isTrimmed { trimmed.append(replica) }
             let start = isTrimmed ? try source.checkpoint(of: replica.group)?.point.index : nil
-            cuts[replica.group] = try RestoreCut(of: replica, in: source, until: until, checkpoint: start)
+            points[replica.group] = try RestorePoint(of: replica, in: source, until: until, checkpoint: start)
         }
         // A trimmed shard without records has no time of its own, so use the others'.
-        let newest = cuts.values.compactMap(\.newest).max()
-        let starts = trimmed.map { ($0.shard, cuts[$0.group]?.earliest ?? newest ?? until) }
-        guard let latest = starts.max(by: { $0.1 < $1.1 }), latest.1 > until else { return cuts }
+        let newest = points.values.compactMap(\.newest).max()
+        let starts = trimmed.map { ($0.shard, points[$0.group]?.earliest ?? newest ?? until) }
+        guard let latest = starts.max(by: { $0.1 < $1.1 }), latest.1 > until else { return points }
         throw OperationFailure(
             .refused, "too-early",
             "\(latest.0) begins after that time, as its journal was trimmed (--retain). The oldest moment that this journal can be restored to is "
@@ -107,20 +106,17 @@ package struct Restoration {
 
     private mutating func write(_ shard: ShardRecord, to file: JournalFile) throws {
         var batch = WriteBatch()
-        batch.createGroup(
-            GroupDescriptor(group: shard.group, kind: shard.kind, number: shard.number, configuration: NewCluster.alone)
-        )
+        batch.createGroup(shard.newGroup)
         summary.shards += 1
-        guard let replica = replicas["\(shard.kind)/\(shard.number)"] else { return try file.write(batch) }
-        var log = NewLog(configuration: NewCluster.alone)
+        guard let replica = replicas[shard.name] else { return try file.write(batch) }
+        var log = NewLog()
         let list = erasures?.shards.first { $0.shard == replica.shard }
         var eraser = LogEraser(list?.erased ?? [], pepper: list?.pepper)
         // A log that does not begin with entry 1 needs its checkpoint.
         var checkpoint = try source.checkpoint(of: replica.group)
         if replica.firstIndex > LogIndex(1) {
             guard var start = checkpoint else {
-                throw OperationFailure(
-                    .journal, "corrupt",
+                throw OperationFailure.corrupt(
                     "\(replica.shard) was trimmed, and its checkpoint is not there. Try another backup.")
             }
             eraser.strip(&start.state)
@@ -131,22 +127,12 @@ package struct Restoration {
         }
         try file.write(batch)
         try copy(replica, to: shard.group, &log, checkpoint, &eraser, file)
-        try leaveOutRest(of: replica, behind: log.next, &eraser)
+        // Data that was erased after the restore point is missing before it, too, and cannot be restored.
+        try source.forEachBatch(of: replica, from: log.next) { entries in
+            for entry in entries { eraser.leaveOut(entry) }
+        }
         try append(eraser.records(), to: shard.group, &log, file)
         if eraser.count > 0 { summary.erased? += eraser.count }
-    }
-
-    /// Data that was erased after the cut is missing before it, too, and cannot come back.
-    private func leaveOutRest(of replica: ShardStatus, behind end: LogIndex, _ eraser: inout LogEraser) throws {
-        var next = end
-        while next <= replica.lastIndex {
-            let read = try source.entries(
-                replica.group, from: next, through: replica.lastIndex, bytesMax: Self.batchBytes
-            ).entries
-            guard let last = read.last else { break }
-            for entry in read { eraser.leaveOut(entry) }
-            next = last.index.next
-        }
     }
 
     private func append(_ records: [[UInt8]], to group: GroupID, _ log: inout NewLog, _ file: JournalFile) throws {
@@ -162,11 +148,7 @@ package struct Restoration {
         _ replica: ShardStatus, to group: GroupID, _ log: inout NewLog, _ checkpoint: WholeCheckpoint?,
         _ eraser: inout LogEraser, _ file: JournalFile
     ) throws {
-        let end = cuts[replica.group]?.through ?? replica.lastIndex
-        while log.next <= end {
-            let read = try source.entries(replica.group, from: log.next, through: end, bytesMax: Self.batchBytes)
-                .entries
-            guard !read.isEmpty else { break }
+        try source.forEachBatch(of: replica, from: log.next, through: points[replica.group]?.through) { read in
             var entries: [Entry] = []
             var batch = WriteBatch()
             var due: WholeCheckpoint?
@@ -177,10 +159,9 @@ package struct Restoration {
                     due = log.moved(checkpoint)
                 }
             }
-            guard let last = entries.last else { break }
-            batch.hardState(group, term: last.term, vote: nil)
+            batch.hardState(group, term: log.term, vote: nil)
             batch.append(group, entries)
-            batch.commit(group, last.index)
+            batch.commit(group, log.next.previous)
             if let due { batch.checkpoint(group, at: due.point, due.state) }
             try file.write(batch)
             summary.entries += entries.count
@@ -191,9 +172,9 @@ package struct Restoration {
 
 /// The last entry of a shard to restore for a moment in the past.
 ///
-/// A log is ordered, but its times come from different owners' clocks. So the cut is after the last entry with a time
+/// A log is ordered, but its times come from different owners' clocks. So the log ends after the last entry with a time
 /// before the moment: everything before such an entry happened earlier, whatever its own time is.
-struct RestoreCut {
+struct RestorePoint {
     /// The shard's last entry.
     private let last: LogIndex
     private let until: WallTime
@@ -209,18 +190,11 @@ struct RestoreCut {
     private(set) var earliest: WallTime?
     private(set) var newest: WallTime?
 
-    private static let batchBytes = 4 << 20
-
     /// - Parameters:
     ///   - checkpoint: the beginning of a trimmed shard; earlier entries cannot be omitted.
     init(of replica: ShardStatus, in source: JournalReader, until: WallTime, checkpoint: LogIndex?) throws {
         self.init(last: replica.lastIndex, until: until, checkpoint: checkpoint)
-        var next = replica.firstIndex
-        while next <= replica.lastIndex {
-            let read = try source.entries(
-                replica.group, from: next, through: replica.lastIndex, bytesMax: Self.batchBytes
-            ).entries
-            guard let end = read.last else { break }
+        try source.forEachBatch(of: replica, from: replica.firstIndex) { read in
             for entry in read where entry.type == .record {
                 // Erased records keep their time.
                 take(
@@ -228,7 +202,6 @@ struct RestoreCut {
                     recordedAt: try BlankRecord(entry.payload)?.recordedAt
                         ?? EntryRecord(encoded: entry.payload).recordedAt)
             }
-            next = end.index.next
         }
     }
 

@@ -37,7 +37,7 @@ package struct Program: Sendable {
         self.configure = configure
     }
 
-    func companions(of node: Node) async throws -> [any Service] {
+    func allServices(of node: Node) async throws -> [any Service] {
         try await (readModels?.services(beside: node) ?? []) + services(node)
     }
 
@@ -53,11 +53,6 @@ package struct Program: Sendable {
         // Writing to a closed pipe must fail instead of ending the process.
         signal(SIGPIPE, SIG_IGN)
         ProcessTraps.takeOver()
-        if let failure = RawText.refusal() {
-            StandardError.line(
-                CommandLine.arguments.contains("--json") ? Invocation.json(failure) : "Error: \(failure.message)")
-            failure.exit.exit()
-        }
         let status = await Self.$current.withValue(self) {
             await Invocation(Array(CommandLine.arguments.dropFirst())).run()
         }
@@ -77,69 +72,53 @@ package struct Program: Sendable {
             for (property, option) in Self.options { text = text.replacing(property, with: option) }
         }
         guard !isBuiltIn, text.contains("holdfast ") else { return text }
-        for command in [
-            "node", "entity", "events", "consumer", "outbox", "effects", "timers", "kinds", "check", "doctor",
-            "cluster", "journal", "projection", "shell", "token", "dev", "client", "bench", "simulate",
-            "manual",
-        ] {
+        for command in subcommands.compactMap({ $0.configuration.commandName }) {
             text = text.replacing("holdfast \(command)", with: "\(name) \(command)")
         }
         return text
     }
 
-    var configuration: CommandConfiguration { isBuiltIn ? whole : own }
+    /// All commands, in the order of `--help`. Applications do not get those marked `builtInOnly`.
+    private var subcommands: [any ParsableCommand.Type] {
+        func builtInOnly(_ command: any ParsableCommand.Type) -> (any ParsableCommand.Type)? {
+            isBuiltIn ? command : nil
+        }
+        let all: [(any ParsableCommand.Type)?] = [
+            NodeCommand.self, builtInOnly(CounterCommand.self), EntityGroup.self, EventsCommand.self,
+            ConsumerCommand.self, OutboxCommand.self, EffectsCommand.self, TimersCommand.self, KindsCommand.self,
+            CheckCommand.self, DoctorCommand.self, ClusterCommand.self, JournalCommand.self, ProjectionCommand.self,
+            ShellCommand.self, TokenCommand.self, builtInOnly(InitCommand.self), DevCommand.self, ClientCommand.self,
+            BenchCommand.self, builtInOnly(CrashTestCommand.self), SimulateCommand.self, builtInOnly(DemoCommand.self),
+            ManualCommand.self,
+        ]
+        return all.compactMap { $0 } + commands
+    }
 
-    private static let exitCodes =
-        "Exit codes: " + CommandExit.allCases.map { "\($0.rawValue) \($0.meaning)" }.joined(separator: ", ") + "."
+    var configuration: CommandConfiguration {
+        let exitCodes = CommandExit.allCases.map { "\($0.rawValue) \($0.meaning)" }.joined(separator: ", ")
+        let kinds = kinds.map { $0.kind }.joined(separator: ", ")
+        return CommandConfiguration(
+            commandName: name,
+            abstract: isBuiltIn ? "Durable, sharded, event-sourced entities." : "Run and operate nodes with \(kinds).",
+            discussion: (isBuiltIn ? Self.firstSteps + "\n\n" : "") + "Exit codes: \(exitCodes).",
+            version: Self.version, subcommands: subcommands)
+    }
 
     private static let version = "0.2.0"
 
-    private var whole: CommandConfiguration {
-        CommandConfiguration(
-            commandName: "holdfast",
-            abstract: "Durable, sharded, event-sourced entities.",
-            discussion: """
-                Start a cluster, and talk to it:
-                  holdfast node --data data/1
-                  holdfast node --data data/2 --listen 127.0.0.1:7401 --seed 127.0.0.1:7400
-                  holdfast counter increment alice --by 10
-                  holdfast counter get alice
-
-                \(Self.exitCodes)
-                """,
-            version: Self.version,
-            subcommands: [
-                NodeCommand.self, CounterCommand.self, EntityGroup.self, EventsCommand.self, ConsumerCommand.self,
-                OutboxCommand.self, EffectsCommand.self, TimersCommand.self, KindsCommand.self, CheckCommand.self,
-                DoctorCommand.self, ClusterCommand.self, JournalCommand.self, ProjectionGroup.self, ShellCommand.self,
-            ] + commands + [
-                TokenCommand.self, InitCommand.self, DevCommand.self, ClientCommand.self,
-                BenchCommand.self, BenchLimits.self, CrashTestCommand.self,
-                SimulateCommand.self, DemoCommand.self, ManualCommand.self,
-            ])
-    }
-
-    /// Commands for nodes with the application's kinds, and for operating any cluster.
-    private var own: CommandConfiguration {
-        CommandConfiguration(
-            commandName: name,
-            abstract: "Nodes with \(kinds.map { $0.kind }.joined(separator: ", ")), and what looks after them.",
-            discussion: Self.exitCodes,
-            version: Self.version,
-            subcommands: [
-                NodeCommand.self, EntityGroup.self, EventsCommand.self, ConsumerCommand.self, OutboxCommand.self,
-                EffectsCommand.self, TimersCommand.self, KindsCommand.self, CheckCommand.self, DoctorCommand.self,
-                ClusterCommand.self, JournalCommand.self, ProjectionGroup.self, ShellCommand.self,
-                TokenCommand.self, DevCommand.self, ClientCommand.self, BenchCommand.self,
-                BenchLimits.self, SimulateCommand.self, ManualCommand.self,
-            ] + commands)
-    }
+    private static let firstSteps = """
+        Start a cluster, and talk to it:
+          holdfast node --data data/1
+          holdfast node --data data/2 --listen 127.0.0.1:7401 --seed 127.0.0.1:7400
+          holdfast counter increment alice --by 10
+          holdfast counter get alice
+        """
 }
 
 /// A program's own command. It is parsed and run like the others, with the same error messages.
 package typealias ProgramCommand = AsyncParsableCommand
 
-/// The command line. Each subcommand has a file in the folder of its group.
+/// The root of the command line.
 struct HoldfastCommand: AsyncParsableCommand {
     static var configuration: CommandConfiguration { Program.current.configuration }
 }

@@ -3,7 +3,6 @@ import Foundation
 import Holdfast
 import HoldfastCLI
 import HoldfastProcesses
-import Logging
 
 struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -14,43 +13,33 @@ struct DemoCommand: AsyncParsableCommand {
             and the folder is deleted.
             """)
 
-    @Flag(help: "Print JSON: one object a line. Errors too, on standard error.")
-    var json = false
+    @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let folder = try TemporaryFolder("holdfast-examples-demo")
         defer { folder.delete() }
-        try await Demo(stage: DemoStage(isJSON: json)).run(in: folder.path)
+        try await Demo(output: StepOutput(isJSON: output.json)).run(in: folder.path)
     }
 }
 
 /// Messages and timers on three real processes: money reaches another node although the sender's is killed, and an
 /// order expires although all nodes were down at that time.
-struct Demo: Sendable {
-    let stage: DemoStage
+private struct Demo: Sendable {
+    let output: StepOutput
 
-    /// Every wait ends with a message about what was missing.
-    private static let patience = Duration.seconds(30)
     /// Long enough to stop three nodes before the order expires.
     private static let timeToPay = Duration.seconds(5)
 
     func run(in folder: String) async throws { try await DemoNodes.run(in: folder, play) }
 
     private func play(_ nodes: DemoNodes) async throws {
-        let first = try await nodes.start()
-        try await nodes.start(seed: first.address)
-        let third = try await nodes.start(seed: first.address)
-        let silent = Logger(label: "holdfast.demo", factory: { _ in SwiftLogNoOpLogHandler() })
-        let cluster = try await Cluster.connect(
-            to: [first.address, third.address], timeout: Self.patience, logger: silent)
-        try await cluster.waitFor(members: 3, timeout: Self.patience)
-        try await cluster.waitUntilSettled(timeout: Self.patience)
-        stage.heading("Three nodes, each the owner of some accounts", isFirst: true)
+        let cluster = try await nodes.formCluster(of: 3)
+        output.heading("Three nodes, each the owner of some accounts", isFirst: true)
         try await moveMoney(cluster, nodes)
-        stage.heading("The killed node is back")
+        output.heading("The killed node is back")
         try await nodes.restart()
-        try await cluster.waitUntilSettled(timeout: Self.patience)
-        stage.show("  every shard has three replicas again", Happening(step: "settled"))
+        try await nodes.waitUntilSettled(cluster)
+        output.show("  every shard has three replicas again", StepReport(step: "settled"))
         try await letExpire(cluster, nodes)
         await cluster.close()
     }
@@ -63,32 +52,32 @@ struct Demo: Sendable {
         _ = try await accounts["alice"].send(BankAccount.Deposit(cents: 500))
         for (name, owner) in [("alice", sender), (id, receiver)] {
             let cents = try await accounts[name].ask(BankAccount.Balance())
-            stage.show(
+            output.show(
                 "  \(name) has \(cents) cents, on node \(owner.node) (\(owner.shard))",
-                Happening(step: "balance", entity: name, cents: cents, node: owner.node))
+                StepReport(step: "balance", entity: name, cents: cents, node: owner.node))
         }
 
-        stage.heading("alice sends money, and her node is killed while it is on its way")
+        output.heading("alice sends money, and her node is killed while it is on its way")
         for number in 1...5 {
             let left = try await accounts["alice"].send(BankAccount.Transfer(to: id, cents: 20)).reply
             // At once, while the message may not have been sent.
             let killed = number == 3 ? try await nodes.kill(sender.name) : nil
-            stage.show(
+            output.show(
                 "  [alice → \(id)] 20 cents; alice has \(left)",
-                Happening(step: "transfer", entity: "alice", to: id, cents: 20))
+                StepReport(step: "transfer", entity: "alice", to: id, cents: 20))
             if let killed {
-                stage.show(
+                output.show(
                     "  node \(sender.node) owns alice: kill -9 \(killed)",
-                    Happening(step: "killed", node: sender.node, process: killed))
+                    StepReport(step: "killed", node: sender.node, process: killed))
             }
         }
 
-        stage.heading("Every cent has arrived, once")
-        let alice = try await accounts["alice"].state(until: Self.patience) { $0.inFlight == 0 }
+        output.heading("Every cent has arrived, once")
+        let alice = try await accounts["alice"].state(until: DemoNodes.timeLimit) { $0.inFlight == 0 }
         let other = try await accounts[id].state().state
         for (name, account) in [("alice", alice), (id, other)] {
-            stage.show(
-                "  \(name): \(account.balance)", Happening(step: "balance", entity: name, cents: account.balance))
+            output.show(
+                "  \(name): \(account.balance)", StepReport(step: "balance", entity: name, cents: account.balance))
         }
         guard alice.balance == 400, other.balance == 100 else {
             throw ChildError(
@@ -99,53 +88,53 @@ struct Demo: Sendable {
 
     /// Alice's owner, and an account that another node owns.
     private func apart(_ cluster: Cluster) async throws -> (sender: ShardOwner, receiver: ShardOwner, id: String) {
-        let end = ContinuousClock.now + Self.patience
+        let end = ContinuousClock.now + DemoNodes.timeLimit
         repeat {
-            let sender = try await cluster.owner(of: "alice", BankAccount.self, timeout: Self.patience)
+            let sender = try await cluster.owner(of: "alice", BankAccount.self)
             for id in ["bob", "carol", "dave", "erin", "frank", "grace"] {
-                let receiver = try await cluster.owner(of: id, BankAccount.self, timeout: Self.patience)
+                let receiver = try await cluster.owner(of: id, BankAccount.self)
                 if receiver.node != sender.node { return (sender, receiver, id) }
             }
             try await Task.sleep(for: .milliseconds(100))
         } while ContinuousClock.now < end
-        throw ChildError("one node owns all accounts, \(Self.patience) after the others have joined")
+        throw ChildError("one node owns all accounts, \(DemoNodes.timeLimit) after the others have joined")
     }
 
     // MARK: Timers
 
     private func letExpire(_ cluster: Cluster, _ nodes: DemoNodes) async throws {
         let orders = try await cluster.entities(Order.self)
-        stage.heading("An order is placed, and every node is stopped before it expires")
+        output.heading("An order is placed, and every node is stopped before it expires")
         let items = [Order.Item(sku: "tea", quantity: 2, cents: 150)]
         let milliseconds = Int64(Self.timeToPay.components.seconds) * 1_000
         let total = try await orders["o-1"].send(Order.Place(items: items, expiresAfterMilliseconds: milliseconds))
             .reply
         let due = ContinuousClock.now + Self.timeToPay
-        stage.show(
+        output.show(
             "  o-1: \(total) cents, to be paid within \(milliseconds) ms",
-            Happening(step: "placed", entity: "o-1", cents: total))
+            StepReport(step: "placed", entity: "o-1", cents: total))
         await nodes.stop()
         guard ContinuousClock.now < due else {
             throw ChildError(
                 "the nodes took longer than \(Self.timeToPay) to stop: this machine is too busy for the demo")
         }
-        stage.show("  all three nodes have stopped", Happening(step: "stopped"))
+        output.show("  all three nodes have stopped", StepReport(step: "stopped"))
         try await Task.sleep(until: due + .milliseconds(200))
-        stage.show("  its time is over, and nobody was there", Happening(step: "due"))
+        output.show("  its time is over, and nobody was there", StepReport(step: "due"))
         try await nodes.restart()
-        stage.show("  all three nodes run again", Happening(step: "restarted"))
+        output.show("  all three nodes run again", StepReport(step: "restarted"))
 
-        stage.heading("It has expired, once")
-        _ = try await orders["o-1"].state(until: Self.patience) { $0.status != .placed }
+        output.heading("It has expired, once")
+        _ = try await orders["o-1"].state(until: DemoNodes.timeLimit) { $0.status != .placed }
         // Waits until a duplicate would have arrived.
-        try await cluster.waitUntilSettled(timeout: Self.patience)
+        try await nodes.waitUntilSettled(cluster)
         let revision = try await orders["o-1"].state().revision
         var happened: [String] = []
         for try await change in orders.changes() {
             happened.append(change.event.name)
-            stage.show(
+            output.show(
                 "  revision \(change.revision): \(change.event.name)",
-                Happening(step: "event", entity: "o-1", event: change.event.name))
+                StepReport(step: "event", entity: "o-1", event: change.event.name))
             if change.revision >= revision { break }
         }
         guard happened == ["placed", "expired"] else {
@@ -153,7 +142,7 @@ struct Demo: Sendable {
         }
     }
 
-    private struct Happening: Encodable {
+    private struct StepReport: Encodable {
         var step: String
         var entity: String?
         var to: String?

@@ -108,32 +108,23 @@ struct CertificateFolder {
         var notValidAfter: String
 
         func report(_ output: OutputOptions) {
-            if output.json {
-                StandardOutput.json(self)
-            } else {
-                StandardOutput.line("\(certificate), valid until \(notValidAfter); its key: \(key)")
-            }
+            output.show(self, text: "\(certificate), valid until \(notValidAfter); its key: \(key)")
         }
     }
 
     func makeAuthority(name: String, days: Int, replacing isReplaced: Bool) throws(CommandFailure) -> Made {
-        try makeFolder()
+        try DurableFile.makeFolder(path, otherwise: "Name another one with --directory.")
         return try FileLock.holding(path) { () throws(CommandFailure) in
-            try makeAuthorityAlone(name: name, days: days, replacing: isReplaced)
+            try checkAbsent(Self.authority, isReplaced)
+            let validity = try validity(days)
+            let issued: CertificateAuthority.Issued
+            do throws(CertificateError) {
+                issued = try CertificateAuthority.make(name: name, validity: validity)
+            } catch {
+                throw .usage(error.message)
+            }
+            return try write(Self.authority, issued, validity)
         }
-    }
-
-    private func makeAuthorityAlone(name: String, days: Int, replacing isReplaced: Bool) throws(CommandFailure) -> Made
-    {
-        try checkAbsent(Self.authority, isReplaced)
-        let validity = try validity(days)
-        let issued: CertificateAuthority.Issued
-        do throws(CertificateError) {
-            issued = try CertificateAuthority.make(name: name, validity: validity)
-        } catch {
-            throw .usage(error.message)
-        }
-        return try write(Self.authority, issued, validity)
     }
 
     func issue(
@@ -147,27 +138,21 @@ struct CertificateFolder {
         guard FileManager.default.fileExists(atPath: file(Self.authority, "pem")) else {
             throw noAuthority(file(Self.authority, "pem"))
         }
+        // With a lock, as two commands could otherwise mix their keys and certificates.
         return try FileLock.holding(path) { () throws(CommandFailure) in
-            try issueAlone(name, use, days: days, replacing: isReplaced)
+            try checkAbsent(name, isReplaced)
+            let validity = try validity(days)
+            let certificate = try read(file(Self.authority, "pem"))
+            let key = try read(file(Self.authority, "key"))
+            let issued: CertificateAuthority.Issued
+            do throws(CertificateError) {
+                let authority = try CertificateAuthority(certificatePEM: certificate, keyPEM: key)
+                issued = try authority.issue(name: name, use: use, validity: validity)
+            } catch {
+                throw .usage("no certificate can be made with the CA in \(path): \(error.message)")
+            }
+            return try write(name, issued, validity)
         }
-    }
-
-    /// With a lock, as two commands could otherwise mix their keys and certificates.
-    private func issueAlone(
-        _ name: String, _ use: CertificateAuthority.Use, days: Int, replacing isReplaced: Bool
-    ) throws(CommandFailure) -> Made {
-        try checkAbsent(name, isReplaced)
-        let validity = try validity(days)
-        let certificate = try read(file(Self.authority, "pem"))
-        let key = try read(file(Self.authority, "key"))
-        let issued: CertificateAuthority.Issued
-        do throws(CertificateError) {
-            let authority = try CertificateAuthority(certificatePEM: certificate, keyPEM: key)
-            issued = try authority.issue(name: name, use: use, validity: validity)
-        } catch {
-            throw .usage("no certificate can be made with the CA in \(path): \(error.message)")
-        }
-        return try write(name, issued, validity)
     }
 
     // MARK: Files
@@ -198,18 +183,14 @@ struct CertificateFolder {
         .noSuchThing("\(file) cannot be read; `\(Program.current.name) certificates ca --directory \(path)` makes a CA")
     }
 
-    private func makeFolder() throws(CommandFailure) {
-        try DurableFile.makeFolder(path, otherwise: "Name another one with --directory.")
-    }
-
     private func write(
         _ name: String, _ issued: CertificateAuthority.Issued, _ validity: ClosedRange<Date>
     ) throws(CommandFailure) -> Made {
         // The key first: a node that reads the files in between finds a key that does not match, and keeps the old
         // pair.
         for (kind, text, mode) in [("key", issued.keyPEM, mode_t(0o600)), ("pem", issued.certificatePEM, 0o644)] {
-            DurableFile.deleteStaleDrafts(of: file(name, kind))
-            try DurableFile.replace(Array(text.utf8), at: file(name, kind), mode: mode)
+            AtomicFile.deleteStaleDrafts(of: file(name, kind))
+            try AtomicFile.replace(Array(text.utf8), at: file(name, kind), mode: mode)
         }
         return Made(
             certificate: file(name, "pem"), key: file(name, "key"),

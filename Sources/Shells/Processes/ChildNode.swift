@@ -1,7 +1,6 @@
 internal import Foundation
 
-/// A `holdfast node`, or a program with the same command, in a process of its own: real sockets, a real file, and real
-/// signals to be hit with.
+/// A `holdfast node`, or a program with the same command, in a child process.
 ///
 /// ```swift
 /// let node = try ChildNode.start(ChildNode.Launch(data: folder, port: try FreePorts.pick(1)[0]))
@@ -82,7 +81,7 @@ package final class ChildNode: Sendable {
     /// Whether `ready` has been printed: the node serves.
     package var isReady: Bool { process.firstLineAt != nil && process.output.hasPrefix("ready\n") }
 
-    /// How long the way from the start to `ready` took; nil before it.
+    /// The time from the start to `ready`; nil before it.
     package var timeToReady: Duration? { process.firstLineAt.map { $0 - process.startedAt } }
 
     /// - Throws: if the node ends first, or is not ready in time; the message has the end of its log.
@@ -99,7 +98,7 @@ package final class ChildNode: Sendable {
     package func kill() { process.signal(SIGKILL) }
     /// Asks the node to hand over, flush and end.
     package func terminate() { process.signal(SIGTERM) }
-    /// Stops the process in its tracks, sockets open.
+    /// Suspends the process; its sockets stay open.
     package func pause() { process.signal(SIGSTOP) }
     package func resume() { process.signal(SIGCONT) }
 
@@ -143,7 +142,7 @@ package enum FreePorts {
         var ports: [Int] = []
         for _ in 0..<1_000 where ports.count < count {
             let port = Int.random(in: range)
-            if isFree(port), keep(port) { ports.append(port) }
+            if isFree(port), reserve(port) { ports.append(port) }
         }
         guard ports.count == count else { throw ChildError("no \(count) free ports were found in \(range)") }
         return ports
@@ -151,7 +150,7 @@ package enum FreePorts {
 
     /// Reserves the port for a node that is down for a moment, or about to start: holds the UDP port of the same number
     /// until this process ends.
-    private static func keep(_ port: Int) -> Bool {
+    private static func reserve(_ port: Int) -> Bool {
         guard let file = open(datagram) else { return false }
         if take(port, by: file) { return true }
         close(file)

@@ -12,9 +12,7 @@ package enum ExitStatus: Hashable, Sendable, CustomStringConvertible {
         case .signal(let signal): "signal \(signal)"
         }
     }
-}
 
-extension ExitStatus {
     /// Waits until a child has ended. Its process id stays its own.
     static func awaitEnd(of pid: pid_t) {
         var information = siginfo_t()
@@ -156,38 +154,36 @@ package func waitUntil(
     }
 }
 
+/// Writes all of `bytes`, waiting for room if the file does not block. On false, `errno` has the reason.
+package func writeAll(_ bytes: [UInt8], to file: Int32) -> Bool {
+    var rest = bytes[...]
+    while !rest.isEmpty {
+        let count = rest.withUnsafeBytes { write(file, $0.baseAddress, $0.count) }
+        if count > 0 {
+            rest.removeFirst(count)
+        } else if count < 0, errno == EAGAIN {
+            var wanted = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
+            _ = poll(&wanted, 1, -1)
+        } else if count == 0 || errno != EINTR {
+            return false
+        }
+    }
+    return true
+}
+
 /// The system's message for an error.
 package func errorText(_ code: Int32 = errno) -> String { String(cString: strerror(code)) }
 
 /// Runs a shell command with `input` on its standard input, and waits for its end. It shares this process's output, and
 /// never outlives this process; see `Lifeline`.
 package func runShell(_ command: String, input: [UInt8]) async throws(ChildError) -> ExitStatus {
-    var ends: [Int32] = [-1, -1]
-    guard pipe(&ends) == 0 else { throw ChildError("pipe: \(errorText())") }
-    let (reading, writing) = (ends[0], ends[1])
-    defer { close(reading) }
-    let environment = ProcessInfo.processInfo.environment.map { "\($0.key)=\($0.value)" }
-    let pid: pid_t
-    do throws(ChildError) {
-        pid = try Spawn.start(
-            ["/bin/sh", "-c", command], environment: environment, input: reading, output: STDOUT_FILENO,
-            errors: STDERR_FILENO)
-    } catch {
-        close(writing)
-        throw error
-    }
+    let (pid, writing) = try Spawn.shell(command, output: STDOUT_FILENO, errors: STDERR_FILENO)
     Lifeline.shared.add(pid)
     // On its own thread, as writing to the pipe and waiting for the end both block.
     return await withCheckedContinuation { continuation in
         let thread = Thread {
-            var written = 0
-            while written < input.count {
-                let count = input.withUnsafeBytes { write(writing, $0.baseAddress! + written, input.count - written) }
-                if count < 0, errno == EINTR { continue }
-                // The command has ended or closed its input.
-                guard count > 0 else { break }
-                written += count
-            }
+            // Fails if the command does not read all of its input, which is allowed.
+            _ = writeAll(input, to: writing)
             close(writing)
             ExitStatus.awaitEnd(of: pid)
             continuation.resume(returning: ExitStatus(reaping: pid))
@@ -199,37 +195,42 @@ package func runShell(_ command: String, input: [UInt8]) async throws(ChildError
 
 /// `posix_spawn` with clean signals, a process group of its own and no files but standard input, output and error.
 enum Spawn {
-    #if canImport(Darwin)
-        private typealias Actions = posix_spawn_file_actions_t?
-        private typealias Attributes = posix_spawnattr_t?
-    #else
-        private typealias Actions = posix_spawn_file_actions_t
-        private typealias Attributes = posix_spawnattr_t
-    #endif
+    /// Starts a shell command that reads from a pipe. The caller closes `input`, the pipe's writing end.
+    static func shell(_ command: String, output: Int32?, errors: Int32?) throws(ChildError) -> (
+        pid: pid_t, input: Int32
+    ) {
+        var ends: [Int32] = [-1, -1]
+        guard pipe(&ends) == 0 else { throw ChildError("pipe: \(errorText())") }
+        // While this process has the reading end open, writes would block after the command has ended.
+        defer { close(ends[0]) }
+        do throws(ChildError) {
+            return (try start(["/bin/sh", "-c", command], input: ends[0], output: output, errors: errors), ends[1])
+        } catch {
+            close(ends[1])
+            throw error
+        }
+    }
 
     static func start(_ launch: ChildProcess.Launch, output: Int32) throws(ChildError) -> pid_t {
         let errors = open(launch.errorFile, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard errors >= 0 else { throw ChildError("\(launch.errorFile) cannot be written: \(errorText())") }
         defer { close(errors) }
-        var environment = ProcessInfo.processInfo.environment
-        for (name, value) in launch.environment { environment[name] = value }
         return try start(
-            [launch.executable] + launch.arguments,
-            environment: environment.map { "\($0.key)=\($0.value)" }.sorted(), input: nil, output: output,
+            [launch.executable] + launch.arguments, adding: launch.environment, input: nil, output: output,
             errors: errors)
     }
 
     /// `nil` stands for `/dev/null`. The program is looked for in `PATH` if it has no slash.
-    static func start(
-        _ arguments: [String], environment: [String], input: Int32?, output: Int32?, errors: Int32?
+    private static func start(
+        _ arguments: [String], adding variables: [String: String] = [:], input: Int32?, output: Int32?, errors: Int32?
     ) throws(ChildError) -> pid_t {
         closeOthersAtExec()
         #if canImport(Darwin)
-            var actions: Actions = nil
-            var attributes: Attributes = nil
+            var actions: posix_spawn_file_actions_t?
+            var attributes: posix_spawnattr_t?
         #else
-            var actions = Actions()
-            var attributes = Attributes()
+            var actions = posix_spawn_file_actions_t()
+            var attributes = posix_spawnattr_t()
         #endif
         posix_spawn_file_actions_init(&actions)
         posix_spawnattr_init(&attributes)
@@ -255,7 +256,8 @@ enum Spawn {
         posix_spawnattr_setflags(&attributes, Int16(flags))
 
         let argumentPointers = arguments.map { strdup($0) } + [nil]
-        let environmentPointers = environment.map { strdup($0) } + [nil]
+        let environment = ProcessInfo.processInfo.environment.merging(variables) { $1 }
+        let environmentPointers = environment.map { "\($0.key)=\($0.value)" }.sorted().map { strdup($0) } + [nil]
         defer { for pointer in argumentPointers + environmentPointers { free(pointer) } }
         var pid: pid_t = 0
         var result = ETXTBSY

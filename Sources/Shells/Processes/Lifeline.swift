@@ -37,28 +37,14 @@ package final class Lifeline: Sendable {
         writing.withLock { writing in
             if writing == nil { writing = Self.start() }
             guard let file = writing else { return }
-            let bytes = Array(line.utf8)
-            // Shorter than PIPE_BUF: written whole or not at all.
-            while write(file, bytes, bytes.count) < 0, errno == EINTR {}
+            _ = writeAll(Array(line.utf8), to: file)
         }
     }
 
     private static func start() -> Int32? {
         // If the script is gone, a write must fail instead of raising a signal.
         signal(SIGPIPE, SIG_IGN)
-        var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { return nil }
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        defer { close(ends[0]) }
-        let environment = ProcessInfo.processInfo.environment.map { "\($0.key)=\($0.value)" }
-        guard
-            (try? Spawn.start(
-                ["/bin/sh", "-c", script], environment: environment, input: ends[0], output: nil, errors: nil)) != nil
-        else {
-            close(ends[1])
-            return nil
-        }
-        return ends[1]
+        return try? Spawn.shell(script, output: nil, errors: nil).input
     }
 }
 
@@ -66,7 +52,7 @@ package final class Lifeline: Sendable {
 package struct TemporaryFolder: Sendable {
     package let path: String
     /// Tells `Lifeline` that the folder stays.
-    private var mark: String { path + "/over" }
+    private var keepFile: String { path + "/over" }
 
     /// - Parameter name: what the folder is for, as its name begins.
     package init(_ name: String) throws {
@@ -82,6 +68,6 @@ package struct TemporaryFolder: Sendable {
 
     package func delete() { try? FileManager.default.removeItem(atPath: path) }
 
-    /// Leaves it to anybody who wants to look into it.
-    package func keep() { _ = FileManager.default.createFile(atPath: mark, contents: nil) }
+    /// Keeps the folder after this process has ended.
+    package func keep() { _ = FileManager.default.createFile(atPath: keepFile, contents: nil) }
 }

@@ -1,12 +1,13 @@
 import ArgumentParser
 import Foundation
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProcesses
+import HoldfastProtocol
 
 struct ClusterBackup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -30,32 +31,27 @@ struct ClusterBackup: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let folder = try NewFolder(to, for: "backup")
-        do {
-            let manifest = try await cluster.withCluster {
-                try await Self.make(folder, from: $0, within: cluster.limit, isQuiet: output.json)
-            }
-            show(manifest)
-        } catch {
-            folder.discard()
-            throw folder.explaining(error)
-        }
+        show(try await Self.make(to, from: cluster, isQuiet: output.json))
     }
 
-    static func make(
-        _ folder: NewFolder, from cluster: Cluster, within limit: Duration, isQuiet: Bool
-    ) async throws -> BackupManifest {
+    static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool) async throws -> BackupManifest {
+        let folder = try NewFolder(path, for: "backup")
+        defer { folder.discard() }
         let copying = ProgressBar("copying", .count("entries"), isQuiet: isQuiet)
         let verifying = ProgressBar("verifying", .count("entries"), isQuiet: isQuiet)
         defer { verifying.end() }
-        let manifest = try await Backups.copy(
-            cluster, into: folder.draft, within: limit,
-            // Not earlier, as callers wait for this process while shards are held.
-            released: Politeness.giveWay, copying: { copying.show($0, of: $1) },
-            verifying: { verifying.show($0, of: $1) }
-        )
-        try folder.moveIntoPlace()
-        return manifest
+        do {
+            let manifest = try await cluster.withCluster {
+                try await Backups.copy(
+                    $0, into: folder.draft, within: cluster.limit,
+                    // Not earlier, as callers wait for this process while shards are paused.
+                    released: ProcessPriority.lower, copying: copying.show, verifying: verifying.show)
+            }
+            try folder.moveIntoPlace()
+            return manifest
+        } catch {
+            throw folder.explaining(error)
+        }
     }
 
     private func show(_ manifest: BackupManifest) {
@@ -97,7 +93,7 @@ struct JournalBackup: ParsableCommand {
         completion: .file())
     var to: String
 
-    @OptionGroup var journal: JournalPlace
+    @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
 
     func run() throws {
@@ -109,23 +105,19 @@ struct JournalBackup: ParsableCommand {
         let total = try reader.rowCountMax()
         // Keeps a link, and creates the file that it points to.
         let target = try DurableFile.resolved(to)
-        let draft = target + "." + Leftovers.name(for: "backup")
+        let draft = target + "." + Drafts.name(for: "backup")
         let drafts = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
-        drafts.forEach(Leftovers.add)
-        defer { drafts.forEach(Leftovers.remove) }
+        drafts.forEach(Drafts.add)
+        defer { drafts.forEach(Drafts.remove) }
         let found = try reader.backup(
             to: target, draft: draft,
             progress: { copied, pages in copying.show(Int64(copied) << 12, of: Int64(pages) << 12) },
             copied: {
                 copying.end()
-                Politeness.giveWay()
+                ProcessPriority.lower()
             },
             verifying: { verifying.show($0, of: total) })
-        if output.json {
-            StandardOutput.json(VerificationReport(found, path: to))
-        } else {
-            StandardOutput.line("\(to): \(found.text), verified")
-        }
+        output.show(VerificationReport(found, path: to), text: "\(to): \(found.text), verified")
     }
 }
 
@@ -180,13 +172,7 @@ struct JournalRestore: ParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() throws {
-        let folder = try NewFolder(data, for: "restore")
-        do {
-            try restore(to: folder)
-        } catch {
-            folder.discard()
-            throw folder.explaining(error)
-        }
+        try NewFolder(data, for: "restore").fill(restore)
     }
 
     private func restore(to folder: NewFolder) throws {
@@ -199,10 +185,7 @@ struct JournalRestore: ParsableCommand {
             throw CommandFailure(
                 .refused, "other-cluster", "\(from) is of cluster \(found), not of \(cluster). Nothing was made.")
         }
-        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
-        defer { verifying.end() }
-        _ = try source.verify(replaying: Verification.kinds) { verifying.show($0, of: $1) }
-        verifying.end()
+        _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
         var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list))
         guard partial || restoration.missing.isEmpty else {
             let list = restoration.missing.prefix(8).joined(separator: ", ")
@@ -212,18 +195,14 @@ struct JournalRestore: ParsableCommand {
                     + "\(restoration.missing.count > 8 ? " …" : ""). Restore the backup of a node that held them all, or give "
                     + "--partial and start those shards empty.")
         }
-        if dryRun {
-            folder.discard()
-            return show(restoration.summary)
-        }
+        if dryRun { return show(restoration.summary) }
         // Printed before anything is removed, so that the user can still stop the command.
-        if !output.json, let lines = leftOut(restoration.summary) { for line in lines { StandardError.line(line) } }
-        let bar = ProgressBar("restoring", .count("entries"), isQuiet: output.json)
-        defer { bar.end() }
+        if !output.json { leftOut(restoration.summary).forEach(StandardError.line) }
         let total = try reader.rowCountMax()
-        try restoration.write(to: folder.draft) { bar.show($0, of: total) }
+        try output.withProgress("restoring") { bar in
+            try restoration.write(to: folder.draft) { bar.show($0, of: total) }
+        }
         try folder.moveIntoPlace()
-        bar.end()
         show(restoration.summary)
     }
 
@@ -233,16 +212,16 @@ struct JournalRestore: ParsableCommand {
         } catch let error as JSONError {
             throw CommandFailure.usage(
                 "\(path) is no list that `cluster erasures` has written: \(error). Nothing was made.")
-        } catch WholeFile.Trouble.unreadable(let number) {
+        } catch WholeFile.ReadError.unreadable(let number) {
             throw CommandFailure.noSuchThing(
-                "\(path) cannot be read: \(String(cString: strerror(number))). Nothing was made.")
+                "\(path) cannot be read: \(errorText(number)). Nothing was made.")
         } catch {
             throw CommandFailure.usage("\(path) is too long for a list of erasures. Nothing was made.")
         }
     }
 
-    private func leftOut(_ summary: Restoration.Summary) -> [String]? {
-        guard let count = summary.leftOut else { return nil }
+    private func leftOut(_ summary: Restoration.Summary) -> [String] {
+        guard let count = summary.leftOut else { return [] }
         var lines = ["Nothing is left out: all records are of that time or earlier."]
         if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
             lines = [
@@ -261,14 +240,14 @@ struct JournalRestore: ParsableCommand {
         guard !output.json else { return StandardOutput.json(summary) }
         if dryRun {
             StandardOutput.line("\(from) can be restored: \(summary.shards) shards. Nothing was made.")
-            for line in leftOut(summary) ?? [] { StandardOutput.line(line) }
+            for line in leftOut(summary) { StandardOutput.line(line) }
         } else {
             StandardOutput.line(
                 "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)")
         }
         if let count = summary.erased {
             StandardOutput.line(
-                "\(count) \(count == 1 ? "entity was" : "entities were") erased since, and \(count == 1 ? "is" : "are") not there"
+                "\(counted(count, "entity was", "entities were")) erased since, and \(count == 1 ? "is" : "are") not there"
             )
         }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
@@ -277,12 +256,12 @@ struct JournalRestore: ParsableCommand {
 }
 
 /// Lowers this process's priority, above all for the node whose journal it reads.
-enum Politeness {
+enum ProcessPriority {
     /// From now on other processes come first. On a busy machine this one still gets about a tenth of their time.
     ///
     /// On Linux each thread has its own priority. The idle class (SCHED_IDLE) would disturb less, but never end on a
     /// machine that is always busy. Do not use it while holding something that a node waits for.
-    static func giveWay() {
+    static func lower() {
         #if os(Linux)
             // Threads started from these inherit the priority.
             let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/task")) ?? []

@@ -1,9 +1,9 @@
 import ArgumentParser
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProtocol
 import Synchronization
 
 struct BenchCommand: AsyncParsableCommand {
@@ -94,7 +94,7 @@ struct BenchCommand: AsyncParsableCommand {
 }
 
 /// A closed loop of callers over a cluster's entities.
-struct BenchLoad: Sendable {
+private struct BenchLoad: Sendable {
     let cluster: Cluster
     let work: BenchWork
     let callers: Int
@@ -111,7 +111,7 @@ struct BenchLoad: Sendable {
         let start = clock.now
         let end = start + duration
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { await report(tally, from: start, until: end, shows: showsProgress) }
+            if showsProgress { group.addTask { await report(tally, from: start, until: end) } }
             await withDiscardingTaskGroup { group in
                 for _ in 0..<callers {
                     group.addTask(executorPreference: cluster.executor) { await call(tally, until: end) }
@@ -119,7 +119,7 @@ struct BenchLoad: Sendable {
             }
             group.cancelAll()
         }
-        return tally.result(elapsed: clock.now - start)
+        return BenchResult(tally.take().total, elapsed: clock.now - start)
     }
 
     private func call(_ tally: BenchTally, until end: ContinuousClock.Instant) async {
@@ -159,17 +159,15 @@ struct BenchLoad: Sendable {
 
     /// One line each second, with the number of answers and the slowest one.
     private func report(
-        _ tally: BenchTally, from start: ContinuousClock.Instant, until end: ContinuousClock.Instant, shows: Bool
+        _ tally: BenchTally, from start: ContinuousClock.Instant, until end: ContinuousClock.Instant
     ) async {
-        guard shows else { return }
         let clock = ContinuousClock()
         var second = 1
         var last = start
         while start + .seconds(second) <= end {
             guard (try? await clock.sleep(until: start + .seconds(second))) != nil else { return }
             let now = clock.now
-            let slice = tally.takeSlice()
-            StandardError.line(slice.line(second: second, elapsed: now - last))
+            StandardError.line("\(second) s: " + BenchResult(tally.take().recent, elapsed: now - last).progressLine)
             last = now
             second += 1
         }
@@ -177,7 +175,7 @@ struct BenchLoad: Sendable {
 }
 
 /// The command of a load: equal for every entity, except for placeholders.
-final class BenchWork: Sendable {
+private final class BenchWork: Sendable {
     /// Another entity of the load, chosen at random.
     static let other = "{other}"
     /// Counts from 1: different in each request.
@@ -206,7 +204,7 @@ final class BenchWork: Sendable {
 }
 
 /// The entities of a load: `bench-0`, `bench-1` and so on.
-final class BenchEntities: Sendable {
+private final class BenchEntities: Sendable {
     private let count: Int
     private let takesEachOnce: Bool
     private let taken = Atomic(0)
@@ -239,71 +237,34 @@ final class BenchEntities: Sendable {
 }
 
 /// The results of all callers so far.
-final class BenchTally: Sendable {
-    struct Slice {
+private final class BenchTally: Sendable {
+    struct Counts {
         var latencies = LatencyHistogram()
         var reads = 0
-        var increments = 0
-        var errors = 0
-    }
-
-    private struct State {
-        var whole = LatencyHistogram()
-        var slice = Slice()
-        var reads = 0
-        var increments = 0
         var errors: [String: Int] = [:]
     }
 
-    private let state = Mutex(State())
+    private let state = Mutex((total: Counts(), recent: Counts()))
 
     func succeeded(isRead: Bool, after duration: Duration) {
-        let (seconds, attoseconds) = duration.components
-        // Requests end long before the nanoseconds could overflow.
-        let nanoseconds = UInt64(max(0, seconds)) * 1_000_000_000 + UInt64(max(0, attoseconds)) / 1_000_000_000
+        let nanoseconds = UInt64(max(0, duration.seconds) * 1e9)
         state.withLock { state in
-            if isRead { state.slice.reads += 1 } else { state.slice.increments += 1 }
-            state.slice.latencies.record(nanoseconds)
+            if isRead { state.recent.reads += 1 }
+            state.recent.latencies.record(nanoseconds)
         }
     }
 
-    func failed(_ kind: String) {
+    func failed(_ code: String) { state.withLock { $0.recent.errors[code, default: 0] += 1 } }
+
+    /// All results, and those since the last call.
+    func take() -> (total: Counts, recent: Counts) {
         state.withLock { state in
-            state.errors[kind, default: 0] += 1
-            state.slice.errors += 1
+            let recent = exchange(&state.recent, with: Counts())
+            state.total.latencies.add(recent.latencies)
+            state.total.reads += recent.reads
+            state.total.errors.merge(recent.errors, uniquingKeysWith: +)
+            return (state.total, recent)
         }
-    }
-
-    /// The results since the last call.
-    func takeSlice() -> Slice {
-        state.withLock { state in
-            let slice = state.slice
-            state.whole.add(slice.latencies)
-            state.reads += slice.reads
-            state.increments += slice.increments
-            state.slice = Slice()
-            return slice
-        }
-    }
-
-    func result(elapsed: Duration) -> BenchResult {
-        _ = takeSlice()
-        return state.withLock { state in
-            BenchResult(
-                latencies: state.whole, reads: state.reads, increments: state.increments, errors: state.errors,
-                elapsed: elapsed)
-        }
-    }
-}
-
-extension BenchTally.Slice {
-    func line(second: Int, elapsed: Duration) -> String {
-        let rate = Int(Double(latencies.count) / elapsed.seconds)
-        let p50 = BenchResult.milliseconds(latencies.percentile(0.5))
-        let p99 = BenchResult.milliseconds(latencies.percentile(0.99))
-        let most = BenchResult.milliseconds(latencies.max)
-        let trouble = errors == 0 ? "" : ", \(errors) errors"
-        return "\(second) s: \(rate) operations a second, p50 \(p50) ms, p99 \(p99) ms, max \(most) ms\(trouble)"
     }
 }
 
@@ -312,7 +273,7 @@ extension Duration {
 }
 
 /// The output of `bench`; the keys are part of the public interface.
-struct BenchResult: Encodable {
+private struct BenchResult: Encodable {
     var operations: Int
     var increments: Int
     var reads: Int
@@ -335,23 +296,29 @@ struct BenchResult: Encodable {
         case errors
     }
 
-    init(latencies: LatencyHistogram, reads: Int, increments: Int, errors: [String: Int], elapsed: Duration) {
-        operations = reads + increments
-        self.increments = increments
-        self.reads = reads
+    init(_ counts: BenchTally.Counts, elapsed: Duration) {
+        let latencies = counts.latencies
+        operations = Int(latencies.count)
+        reads = counts.reads
+        increments = operations - reads
         seconds = Self.rounded(elapsed.seconds)
         operationsPerSecond = Self.rounded(Double(operations) / elapsed.seconds)
         p50 = Self.milliseconds(latencies.percentile(0.5))
         p99 = Self.milliseconds(latencies.percentile(0.99))
         p999 = Self.milliseconds(latencies.percentile(0.999))
         max = Self.milliseconds(latencies.max)
-        self.errors = errors
+        errors = counts.errors
     }
 
     static func milliseconds(_ nanoseconds: UInt64) -> Double { rounded(Double(nanoseconds) / 1e6) }
 
     /// Rounded to thousandths.
     private static func rounded(_ value: Double) -> Double { (value * 1_000).rounded() / 1_000 }
+
+    var progressLine: String {
+        "\(Int(operationsPerSecond)) operations a second, p50 \(p50) ms, p99 \(p99) ms, max \(max) ms"
+            + (errors.isEmpty ? "" : ", \(errors.values.reduce(0, +)) errors")
+    }
 
     var errorText: String {
         errors.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
@@ -371,6 +338,7 @@ struct BenchResult: Encodable {
 /// Counts of times in nanoseconds, in buckets that are at most 1/64 of their value wide: percentiles to within 1.6 %.
 ///
 /// Nothing is sampled and nothing is dropped; the longest time is exact.
+/// The metrics' `Histogram` is too coarse for percentiles: its buckets double.
 /// - SeeAlso: Tene, HdrHistogram.
 struct LatencyHistogram: Sendable {
     /// Buckets per power of two.

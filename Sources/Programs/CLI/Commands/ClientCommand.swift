@@ -1,7 +1,7 @@
 import ArgumentParser
 import HoldfastClientWriter
 
-struct ClientCommand: ParsableCommand {
+struct ClientCommand: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "client",
         abstract: "Print a typed client of this program's entities in another language.",

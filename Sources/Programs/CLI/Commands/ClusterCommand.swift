@@ -1,13 +1,13 @@
 import ArgumentParser
 import Foundation
 import HoldfastDirectory
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProtocol
 
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -19,7 +19,7 @@ struct ClusterCommand: AsyncParsableCommand {
         ])
 }
 
-struct ClusterStatusCommand: AsyncParsableCommand {
+struct ClusterStatusCommand: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show members, shard ownership and cluster health.")
@@ -28,16 +28,12 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
-        let report = try await cluster.withCluster { try await ClusterOverview.of($0, timeout: timeout) }
-        guard !output.json else { return StandardOutput.json(report) }
-        for line in report.summary { StandardOutput.line(line) }
-        StandardOutput.line("")
-        report.memberTable.print()
+        let report = try await cluster.withCluster { try await ClusterOverview.of($0, timeout: cluster.limit) }
+        if output.json { StandardOutput.json(report) } else { report.print() }
     }
 }
 
-struct ClusterMembers: AsyncParsableCommand {
+struct ClusterMembers: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "members",
         abstract: "List the nodes of the cluster.")
@@ -47,12 +43,11 @@ struct ClusterMembers: AsyncParsableCommand {
 
     func run() async throws {
         let report = ClusterOverview(try await cluster.withCluster { try await $0.status(timeout: cluster.limit) })
-        guard output.json else { return report.memberTable.print() }
-        for member in report.members { StandardOutput.json(member) }
+        output.show(report.members, table: report.memberTable)
     }
 }
 
-struct ClusterShards: AsyncParsableCommand {
+struct ClusterShards: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "shards",
         abstract: "List the shards: their owners, their replicas, and which of them are behind.",
@@ -66,8 +61,7 @@ struct ClusterShards: AsyncParsableCommand {
 
     func run() async throws {
         let report = ClusterOverview(try await cluster.withCluster { try await $0.status(timeout: cluster.limit) })
-        guard output.json else { return report.shardTable.print() }
-        for shard in report.shards { StandardOutput.json(shard) }
+        output.show(report.shards, table: report.shardTable)
     }
 }
 
@@ -97,8 +91,7 @@ struct ClusterWait: AsyncParsableCommand {
             if settled { try await cluster.waitUntilSettled(timeout: end - clock.now) }
             return up
         }
-        guard output.json else { return StandardOutput.line("\(up) \(up == 1 ? "member is" : "members are") up") }
-        StandardOutput.json(["up": up])
+        output.show(["up": up], text: "\(counted(up, "member is", "members are")) up")
     }
 }
 
@@ -128,7 +121,7 @@ struct ClusterMove: AsyncParsableCommand {
             let group = try map.group(shard)
             guard node != "any" else {
                 _ = try await cluster.change(.unpin(group: group), timeout: end - clock.now)
-                return show(owner: nil, "\(shard) is owned by whichever node suits the cluster")
+                return output.show(Moved(shard: shard), text: "\(shard) is owned by whichever node suits the cluster")
             }
             let target = try map.node(node)
             _ = try await cluster.change(.move(group: group, node: target.id), timeout: end - clock.now)
@@ -136,7 +129,9 @@ struct ClusterMove: AsyncParsableCommand {
                 if let shards = try? await cluster.status(timeout: .seconds(2)).shards,
                     let state = shards.first(where: { $0.group == group }), state.owner == target.id
                 {
-                    return show(owner: target.id, "\(shard) is owned by node \(target.id) (\(target.name)) now")
+                    return output.show(
+                        Moved(shard: shard, owner: target.id.rawValue),
+                        text: "\(shard) is owned by node \(target.id) (\(target.name)) now")
                 }
                 try await clock.sleep(for: .milliseconds(50))
             }
@@ -145,11 +140,6 @@ struct ClusterMove: AsyncParsableCommand {
                 "\(shard) is on its way to node \(target.id), but not there yet; it goes on. `holdfast cluster shards` shows how far it is."
             )
         }
-    }
-
-    private func show(owner: NodeID?, _ text: String) {
-        guard output.json else { return StandardOutput.line(text) }
-        StandardOutput.json(Moved(shard: shard, owner: owner?.rawValue))
     }
 
     private struct Moved: Encodable {
@@ -184,7 +174,9 @@ struct ClusterRemove: AsyncParsableCommand {
                 if let map = try? await cluster.clusterMap(timeout: .seconds(2)),
                     map.members.first(where: { $0.id == target.id })?.status == .removed
                 {
-                    return show(target)
+                    return output.show(
+                        Removed(node: target.id.rawValue, name: target.name),
+                        text: "node \(target.id) (\(target.name)) has been emptied and removed")
                 }
                 try await clock.sleep(for: .milliseconds(50))
             }
@@ -215,13 +207,6 @@ struct ClusterRemove: AsyncParsableCommand {
         )
     }
 
-    private func show(_ member: Member) {
-        guard output.json else {
-            return StandardOutput.line("node \(member.id) (\(member.name)) has been emptied and removed")
-        }
-        StandardOutput.json(Removed(node: member.id.rawValue, name: member.name))
-    }
-
     private struct Removed: Encodable {
         var node: UInt32
         var name: String
@@ -245,8 +230,9 @@ struct ClusterFinalize: AsyncParsableCommand {
         try await cluster.withCluster { cluster in
             _ = try await cluster.change(.finalizeFormat(floor: floor), timeout: self.cluster.limit)
         }
-        guard !output.json else { return StandardOutput.json(FinalizedFormat(format: floor)) }
-        StandardOutput.line("the cluster runs on format \(floor); older programs are refused from now on")
+        output.show(
+            FinalizedFormat(format: floor),
+            text: "the cluster runs on format \(floor); older programs are refused from now on")
     }
 }
 
@@ -269,13 +255,11 @@ struct ClusterErasures: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
-        let list = try await cluster.withCluster { try await $0.erasures(timeout: timeout) }
-        try DurableFile.replace(try JSON.encode(list) + [UInt8(ascii: "\n")], at: to, mode: 0o600)
-        guard !output.json else {
-            return StandardOutput.json(Written(erasures: list.count, shards: list.shards.count, file: to))
-        }
-        StandardOutput.line("\(to): \(list.count) \(list.count == 1 ? "erasure" : "erasures")")
+        let list = try await cluster.withCluster { try await $0.erasures(timeout: cluster.limit) }
+        try AtomicFile.replace(try JSON.encode(list) + [UInt8(ascii: "\n")], at: to, mode: 0o600)
+        output.show(
+            Written(erasures: list.count, shards: list.shards.count, file: to),
+            text: "\(to): \(counted(list.count, "erasure", "erasures"))")
     }
 
     private struct Written: Encodable {
@@ -287,6 +271,11 @@ struct ClusterErasures: AsyncParsableCommand {
 
 /// The output for people.
 extension ClusterOverview {
+    func print() {
+        for line in summary + [""] { StandardOutput.line(line) }
+        memberTable.print()
+    }
+
     var summary: [String] {
         let up = members.count { $0.status == "up" }
         // Without the directory, which is not a shard of entities.

@@ -12,7 +12,7 @@ struct ConsumerCommand: AsyncParsableCommand {
         subcommands: [ConsumerList.self, ConsumerReset.self, ConsumerDelete.self])
 }
 
-struct ConsumerList: AsyncParsableCommand {
+struct ConsumerList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List the consumers, each with its kind, how many entries of the log it is behind, and who reads.")
@@ -21,9 +21,8 @@ struct ConsumerList: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
         let consumers = try await cluster.withCluster {
-            try await $0.consumers(timeout: timeout).list().map { ConsumerDocument($0) }
+            try await $0.consumers(timeout: cluster.limit).list().map { ConsumerDocument($0) }
         }
         guard !output.json else { return consumers.forEach { StandardOutput.json($0) } }
         guard !consumers.isEmpty else { return }
@@ -56,14 +55,10 @@ struct ConsumerReset: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let start: FeedStart =
-            switch to {
-            case "oldest": .oldest
-            case "now": .now
-            default: try .after(FeedPosition(to))
-            }
-        let timeout = cluster.limit
-        let position = try await cluster.withCluster { try await $0.consumers(timeout: timeout).reset(name, to: start) }
+        let start = try FeedStart(argument: to)
+        let position = try await cluster.withCluster {
+            try await $0.consumers(timeout: cluster.limit).reset(name, to: start)
+        }
         if output.json { StandardOutput.json(["name": name, "position": position.map { "\($0)" }]) }
     }
 }
@@ -81,8 +76,18 @@ struct ConsumerDelete: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
-        try await cluster.withCluster { try await $0.consumers(timeout: timeout).delete(name) }
+        try await cluster.withCluster { try await $0.consumers(timeout: cluster.limit).delete(name) }
         if output.json { StandardOutput.json(["name": name]) }
+    }
+}
+
+extension FeedStart {
+    /// `oldest`, `now` or a position.
+    init(argument: String) throws {
+        switch argument {
+        case "oldest": self = .oldest
+        case "now": self = .now
+        default: self = .after(try FeedPosition(argument))
+        }
     }
 }

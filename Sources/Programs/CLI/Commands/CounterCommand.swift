@@ -48,20 +48,14 @@ struct CounterIncrement: AsyncParsableCommand {
                 return try await counters[entity].send(
                     Counter.Increment(by: by), requestID: request, ifRevision: expectation.revision)
             }
-            show(receipt, request)
+            output.show(
+                Incremented(entity: id, value: receipt.reply, requestID: request, receipt: ReceiptLine(receipt)),
+                text: "\(receipt.reply)")
         } catch let error as CommandError<Counter.Overflow> {
             throw CommandFailure(error, requestID: request)
         } catch let failure as Failure {
             throw CommandFailure(failure, requestID: request)
         }
-    }
-
-    private func show(_ receipt: Receipt<Int64>, _ request: String) {
-        guard output.json else { return StandardOutput.line("\(receipt.reply)") }
-        StandardOutput.json(
-            Incremented(
-                entity: id, value: receipt.reply, requestID: request,
-                receipt: ReceiptLine(receipt)))
     }
 
     private struct Incremented: Encodable {
@@ -72,7 +66,7 @@ struct CounterIncrement: AsyncParsableCommand {
     }
 }
 
-struct CounterGet: AsyncParsableCommand {
+struct CounterGet: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
         abstract: "Print a counter's value.",
@@ -93,8 +87,7 @@ struct CounterGet: AsyncParsableCommand {
             let counters = try await cluster.entities(Counter.self, timeout: self.cluster.limit)
             let (counter, revision) = try await counters[entity].state(
                 consistency: consistency)
-            guard output.json else { return StandardOutput.line("\(counter.balance)") }
-            StandardOutput.json(Value(entity: id, value: counter.balance, revision: revision))
+            output.show(Value(entity: id, value: counter.balance, revision: revision), text: "\(counter.balance)")
         }
     }
 

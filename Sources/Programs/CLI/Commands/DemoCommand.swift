@@ -1,12 +1,12 @@
 import ArgumentParser
 import Foundation
 import HoldfastDirectory
-import HoldfastEngine
 package import HoldfastEntities
 package import HoldfastNode
 internal import HoldfastOperations
 import HoldfastPrimitives
 package import HoldfastProcesses
+import HoldfastProtocol
 import Logging
 
 struct DemoCommand: AsyncParsableCommand {
@@ -38,18 +38,16 @@ struct DemoCommand: AsyncParsableCommand {
                 "holdfast-demo-\(UUID().uuidString.prefix(8).lowercased())"
             ).path
         try DurableFile.makeFolder(place, otherwise: "Name another one with --folder.")
-        try await Demo(folder: place, stage: DemoStage(isJSON: output.json)).run()
+        try await Demo(folder: place, output: StepOutput(isJSON: output.json)).run()
     }
 }
 
 /// A demonstration with real processes: two nodes count, a third joins, the owner of alice is killed, and nothing is
 /// lost.
-struct Demo: Sendable {
+private struct Demo: Sendable {
     let folder: String
-    let stage: DemoStage
+    let output: StepOutput
 
-    /// Every wait ends with a message about what was missing.
-    private static let patience = Duration.seconds(30)
     private static let increments: [(id: String, by: Int64)] = [
         ("alice", 10), ("alice", 5), ("bob", 100), ("carol", 42),
     ]
@@ -57,78 +55,94 @@ struct Demo: Sendable {
     func run() async throws { try await DemoNodes.run(in: folder, play) }
 
     private func play(_ nodes: DemoNodes) async throws {
-        let first = try await nodes.start()
-        try await nodes.start(seed: first.address)
-        let cluster = try await Cluster.connect(to: [first.address], timeout: Self.patience, logger: .silent)
+        let cluster = try await nodes.formCluster(of: 2)
         let counters = try await cluster.entities(Counter.self)
-        try await cluster.waitFor(members: 2, timeout: Self.patience)
-        try await cluster.waitUntilSettled(timeout: Self.patience)
-        stage.formed(nodes: 2)
+        output.show("── Cluster formed (2 nodes) ──", StepReport(step: "formed", nodes: 2))
 
-        stage.heading("Sending increments")
+        output.heading("Sending increments")
         for (id, by) in Self.increments { try await increment(counters, id, by) }
-        stage.heading("Querying balances")
+        output.heading("Querying balances")
         let before = try await balances(counters)
 
-        stage.heading("A third node joins")
+        output.heading("A third node joins")
         let clock = ContinuousClock()
         let start = clock.now
-        try await nodes.start(seed: first.address)
-        try await cluster.waitFor(members: 3, timeout: Self.patience)
-        try await cluster.waitUntilSettled(timeout: Self.patience)
-        stage.joined(node: 3, milliseconds: Self.milliseconds(clock.now - start))
+        try await nodes.start()
+        try await nodes.waitUntilSettled(cluster)
+        let joining = Self.milliseconds(clock.now - start)
+        output.show(
+            "  node 3 has joined, and every shard has three replicas, after \(joining) ms",
+            StepReport(step: "joined", node: 3, milliseconds: joining))
 
-        stage.heading("The owner of alice is killed")
+        output.heading("The owner of alice is killed")
         try await killOwner(of: "alice", cluster, nodes)
         let killed = clock.now
         _ = try await counters["alice"].ask(Counter.Balance())
-        stage.recovered(milliseconds: Self.milliseconds(clock.now - killed))
+        let recovery = Self.milliseconds(clock.now - killed)
+        output.show("  alice answers again after \(recovery) ms", StepReport(step: "recovered", milliseconds: recovery))
 
-        stage.heading("Querying balances again")
+        output.heading("Querying balances again")
         let after = try await balances(counters)
         guard before == after else {
             throw CommandFailure(.journal, "demo", "the balances were \(before) before the kill, and are \(after) now")
         }
-        stage.heading("Counting on")
+        output.heading("Counting on")
         try await increment(counters, "alice", 1)
         // The owner's journal shows committed events at once, a follower's a moment later.
-        let owner = try await cluster.owner(of: "alice", Counter.self, timeout: Self.patience)
+        let owner = try await cluster.owner(of: "alice", Counter.self)
         await cluster.close()
         await nodes.stop()
-        stage.heading("What a journal holds")
-        stage.journal(nodes.journal(of: owner.name))
+        output.heading("What a journal holds")
+        let path = "\(folder)/\(owner.name)/journal.db"
+        output.show("  sqlite3 -readonly \(path) 'SELECT * FROM events'", StepReport(step: "journal", path: path))
     }
 
     private func increment(_ counters: EntityCollection<Counter>, _ id: String, _ by: Int64) async throws {
-        let envelope = ShardEnvelope(try EntityID(id), Counter.Increment(by: by))
-        do throws(CommandError<Counter.Overflow>) {
-            stage.incremented(id, by: by, to: try await counters.send(envelope).reply)
-        } catch {
-            throw CommandFailure(.unavailable, "demo", "[\(id)] + \(by): \(error)")
-        }
+        let value = try await counters[id].send(Counter.Increment(by: by)).reply
+        output.show(
+            "  [\(id)] \(value - by) + \(by) = \(value)",
+            StepReport(step: "increment", entity: id, by: by, value: value))
     }
 
     private func balances(_ counters: EntityCollection<Counter>) async throws -> [Int64] {
         var balances: [Int64] = []
         for id in ["alice", "bob", "carol"] {
-            let balance = try await counters.ask(ShardEnvelope(try EntityID(id), Counter.Balance()))
-            stage.balance(id, balance)
+            let balance = try await counters[id].ask(Counter.Balance())
+            output.show("  \(id): \(balance)", StepReport(step: "balance", entity: id, value: balance))
             balances.append(balance)
         }
         return balances
     }
 
     private func killOwner(of id: String, _ cluster: Cluster, _ nodes: DemoNodes) async throws {
-        let owner = try await cluster.owner(of: id, Counter.self, timeout: Self.patience)
+        let owner = try await cluster.owner(of: id, Counter.self)
         let process = try await nodes.kill(owner.name)
-        stage.killed(node: owner.node, process: process, shard: owner.shard)
+        output.show(
+            "  node \(owner.node) owns \(id) (\(owner.shard)): kill -9 \(process)",
+            StepReport(step: "killed", node: owner.node, process: process, shard: owner.shard))
+    }
+
+    private struct StepReport: Encodable {
+        var step: String
+        var nodes: Int?
+        var node: UInt32?
+        var process: Int32?
+        var shard: String?
+        var entity: String?
+        var by: Int64?
+        var value: Int64?
+        var milliseconds: Int?
+        var path: String?
     }
 
     private static func milliseconds(_ duration: Duration) -> Int { Int(duration.seconds * 1_000) }
 }
 
-/// The demo's nodes: `node-1`, `node-2` and so on, each a process with a folder of its own.
+/// The nodes of this demo and of the examples': `node-1`, `node-2` and so on, each a process with a folder of its own.
 package actor DemoNodes {
+    /// For every wait of a demo.
+    package static let timeLimit = Duration.seconds(30)
+
     private let folder: String
     private var nodes: [ChildNode] = []
 
@@ -151,17 +165,29 @@ package actor DemoNodes {
         }
     }
 
+    /// Starts the first nodes, and returns a connection once their cluster has settled.
+    package func formCluster(of count: Int) async throws -> Cluster {
+        for _ in 0..<count { try await start() }
+        let cluster = try await Cluster.connect(to: nodes.map(\.address), timeout: Self.timeLimit, logger: .silent)
+        try await waitUntilSettled(cluster)
+        return cluster
+    }
+
+    /// Waits until all nodes are members, and all shards have their replicas.
+    package func waitUntilSettled(_ cluster: Cluster) async throws {
+        try await cluster.waitFor(members: nodes.count, timeout: Self.timeLimit)
+        try await cluster.waitUntilSettled(timeout: Self.timeLimit)
+    }
+
     /// Starts one more node and waits until it serves.
-    @discardableResult
-    package func start(seed: String? = nil) async throws -> ChildNode {
+    func start() async throws {
         let name = "node-\(nodes.count + 1)"
-        let port = try FreePorts.pick(1)[0]
         let node = try ChildNode.start(
             ChildNode.Launch(
-                data: "\(folder)/\(name)", port: port, seeds: seed.map { [$0] } ?? [], name: name))
+                data: "\(folder)/\(name)", port: try FreePorts.pick(1)[0], seeds: nodes.prefix(1).map(\.address),
+                name: name))
         nodes.append(node)
         try await node.waitUntilReady()
-        return node
     }
 
     /// `kill -9`; returns the process's number once it is gone.
@@ -190,7 +216,6 @@ package actor DemoNodes {
         for node in nodes { try await node.waitUntilReady() }
     }
 
-    nonisolated func journal(of name: String) -> String { "\(folder)/\(name)/journal.db" }
 }
 
 /// The node that owns an entity's shard.
@@ -203,9 +228,9 @@ package struct ShardOwner: Sendable {
 
 extension Cluster {
     /// The coordinator learns of a new owner after a moment, so it is asked repeatedly.
-    package func owner<E: Entity>(of id: String, _ kind: E.Type, timeout: Duration) async throws -> ShardOwner {
+    package func owner<E: Entity>(of id: String, _ kind: E.Type) async throws -> ShardOwner {
         let clock = ContinuousClock()
-        let end = clock.now + timeout
+        let end = clock.now + DemoNodes.timeLimit
         repeat {
             let status = try await status()
             let map = try await clusterMap()
@@ -218,81 +243,5 @@ extension Cluster {
             try await clock.sleep(for: .milliseconds(50))
         } while clock.now < end
         throw CommandFailure(.unavailable, "demo", "nobody owns \(id)")
-    }
-}
-
-/// The demo's output: lines for people, or one JSON object for each event.
-package struct DemoStage: Sendable {
-    let isJSON: Bool
-
-    package init(isJSON: Bool) { self.isJSON = isJSON }
-
-    package func heading(_ text: String, isFirst: Bool = false) {
-        guard !isJSON else { return }
-        if !isFirst { StandardOutput.line("") }
-        show("── \(text) ──")
-    }
-
-    func formed(nodes: Int) {
-        if isJSON { show(Happening(step: "formed", nodes: nodes)) }
-        heading("Cluster formed (\(nodes) nodes)", isFirst: true)
-    }
-
-    func incremented(_ entity: String, by: Int64, to value: Int64) {
-        if isJSON { return show(Happening(step: "increment", entity: entity, by: by, value: value)) }
-        show("  [\(entity)] \(value - by) \(by < 0 ? "-" : "+") \(by.magnitude) = \(value)")
-    }
-
-    func balance(_ entity: String, _ value: Int64) {
-        if isJSON { return show(Happening(step: "balance", entity: entity, value: value)) }
-        show("  \(entity): \(value)")
-    }
-
-    func joined(node: UInt32, milliseconds: Int) {
-        if isJSON { return show(Happening(step: "joined", node: node, milliseconds: milliseconds)) }
-        show("  node \(node) has joined, and every shard has three replicas, after \(milliseconds) ms")
-    }
-
-    func killed(node: UInt32, process: Int32, shard: String) {
-        if isJSON { return show(Happening(step: "killed", node: node, process: process, shard: shard)) }
-        show("  node \(node) owns alice (\(shard)): kill -9 \(process)")
-    }
-
-    func recovered(milliseconds: Int) {
-        if isJSON { return show(Happening(step: "recovered", milliseconds: milliseconds)) }
-        show("  alice answers again after \(milliseconds) ms")
-    }
-
-    func journal(_ path: String) {
-        if isJSON { return show(Happening(step: "journal", path: path)) }
-        show("  sqlite3 -readonly \(path) 'SELECT * FROM events'")
-    }
-
-    /// An event: a line for people, or an object for programs.
-    package func show(_ line: String, _ happening: some Encodable) {
-        if isJSON { show(happening) } else { show(line) }
-    }
-
-    private func show(_ line: String) {
-        StandardOutput.line(line)
-        StandardOutput.flush()
-    }
-
-    private func show(_ happening: some Encodable) {
-        StandardOutput.json(happening)
-        StandardOutput.flush()
-    }
-
-    private struct Happening: Encodable {
-        var step: String
-        var nodes: Int?
-        var node: UInt32?
-        var process: Int32?
-        var shard: String?
-        var entity: String?
-        var by: Int64?
-        var value: Int64?
-        var milliseconds: Int?
-        var path: String?
     }
 }

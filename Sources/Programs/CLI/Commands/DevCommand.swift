@@ -55,7 +55,7 @@ struct DevCommand: AsyncParsableCommand {
         let cluster = DevNodes(executable: executable, folder: folder, count: nodes, firstPort: port)
         let run = DevRun(
             program: program, nodes: cluster, package: SourcePackage(of: executable), folder: folder,
-            stage: DemoStage(isJSON: output.json))
+            output: StepOutput(isJSON: output.json))
         do {
             try await Interruption.run(exitCode: 0) {
                 try await run.follow()
@@ -70,12 +70,12 @@ struct DevCommand: AsyncParsableCommand {
 }
 
 /// Watches the sources of `dev`: builds after each change, and restarts the nodes with the result.
-struct DevRun: Sendable {
+private struct DevRun: Sendable {
     let program: String
     let nodes: DevNodes
     let package: SourcePackage?
     let folder: String
-    let stage: DemoStage
+    let output: StepOutput
 
     private static let pause = Duration.milliseconds(200)
 
@@ -89,10 +89,10 @@ struct DevRun: Sendable {
             built = [:]
         }
         try await nodes.start()
-        await greet()
+        await reportReady()
         while true {
             try await Task.sleep(for: Self.pause)
-            for line in await nodes.revive() { stage.show(line, Happening(step: "ended", message: line)) }
+            for line in await nodes.revive() { output.show(line, StepReport(step: "ended", message: line)) }
             guard let package else { continue }
             let sources = package.sources
             guard sources != built else { continue }
@@ -104,31 +104,32 @@ struct DevRun: Sendable {
             // If files changed during the build, build again first.
             guard isBuilt, package.sources == sources else { continue }
             if running != nil, running == package.program {
-                stage.show("The program is the same: the nodes go on.", Happening(step: "same"))
+                output.show("The program is the same: the nodes go on.", StepReport(step: "same"))
             } else {
                 running = try await restart() ? package.program : nil
             }
         }
     }
 
-    private func greet() async {
-        let places = nodes.dashboards
-        let serve = places.count == 1 ? "A node of \(program) serves" : "\(places.count) nodes of \(program) serve"
+    private func reportReady() async {
+        let dashboards = nodes.dashboards
+        let serve =
+            dashboards.count == 1 ? "A node of \(program) serves" : "\(dashboards.count) nodes of \(program) serve"
         let watch =
             package.map { "Save a file in \($0.folder)/Sources, and they run it." }
             ?? "\(program) lies in no package: there are no sources to follow."
-        stage.show(
-            "\(serve), with a dashboard at \(places.joined(separator: " "))\nJournals and logs: \(folder)\n\(watch) Ctrl-C ends it all.",
-            Happening(step: "ready", dashboards: places, processes: await nodes.processes, folder: folder))
+        output.show(
+            "\(serve), with a dashboard at \(dashboards.joined(separator: " "))\nJournals and logs: \(folder)\n\(watch) Ctrl-C ends it all.",
+            StepReport(step: "ready", dashboards: dashboards, processes: await nodes.processes, folder: folder))
     }
 
     private func build(_ package: SourcePackage, changed: [String]) async throws -> Bool {
         let names = changed.count > 3 ? "\(changed.count) files" : changed.joined(separator: ", ")
-        stage.show("Building: \(names) changed.", Happening(step: "building", changed: changed))
+        output.show("Building: \(names) changed.", StepReport(step: "building", changed: changed))
         guard let errors = try await nodes.build(package, errorFile: folder + "/build.log") else { return true }
-        stage.show(
+        output.show(
             "\(errors)\nThat does not build: the nodes go on as they are.",
-            Happening(step: "build-failed", message: errors))
+            StepReport(step: "build-failed", message: errors))
         return false
     }
 
@@ -136,18 +137,18 @@ struct DevRun: Sendable {
         do {
             try await nodes.restart { name, duration in
                 let milliseconds = Int(duration.seconds * 1_000)
-                stage.show(
+                output.show(
                     "  \(name) runs the new program, after \(milliseconds) ms",
-                    Happening(step: "restarted", node: name, milliseconds: milliseconds))
+                    StepReport(step: "restarted", node: name, milliseconds: milliseconds))
             }
-            stage.show("Every node runs the new program.", Happening(step: "done"))
+            output.show("Every node runs the new program.", StepReport(step: "done"))
             return true
         } catch let error as CancellationError {
             throw error
         } catch {
-            stage.show(
+            output.show(
                 "\(error)\nThe other nodes are left as they are. Save a change to try again.",
-                Happening(step: "restart-failed", message: "\(error)"))
+                StepReport(step: "restart-failed", message: "\(error)"))
             return false
         }
     }
@@ -158,7 +159,7 @@ struct DevRun: Sendable {
         Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted()
     }
 
-    private struct Happening: Encodable {
+    private struct StepReport: Encodable {
         var step: String
         var message: String?
         var changed: [String]?
@@ -171,17 +172,17 @@ struct DevRun: Sendable {
 }
 
 /// The nodes of `dev`, with their addresses and folders, as long as the command runs.
-actor DevNodes {
+private actor DevNodes {
     static let httpOffset = 80
     /// Long, as a new version may have to rebuild many states.
-    private static let patience = Duration.seconds(60)
+    private static let timeLimit = Duration.seconds(60)
     private static let settlingTime = Duration.seconds(5)
 
     private let launches: [ChildNode.Launch]
     private var nodes: [ChildNode] = []
     private var building: ChildProcess?
     /// Processes whose end has been reported.
-    private var told: Set<Int32> = []
+    private var reported: Set<Int32> = []
     private var isEnding = false
 
     init(executable: String, folder: String, count: Int, firstPort: Int) {
@@ -202,22 +203,18 @@ actor DevNodes {
     /// Starts all nodes and waits until they serve.
     func start() async throws {
         nodes = try launches.map { try ChildNode.start($0) }
-        for node in nodes { try await node.waitUntilReady(timeout: Self.patience) }
-        try await waitUntilWhole()
+        for node in nodes { try await node.waitUntilReady(timeout: Self.timeLimit) }
+        try await waitUntilSettled()
     }
 
     /// Waits until the cluster survives the loss of any node, if it has more than two.
     ///
     /// Limited in time, as shards of kinds that the program no longer has may never settle.
-    private func waitUntilWhole() async throws {
-        let cluster = try await Cluster.connect(to: launches.map(\.address), timeout: Self.patience, logger: .silent)
-        do {
-            try await cluster.waitFor(members: launches.count, timeout: Self.patience)
+    private func waitUntilSettled() async throws {
+        let cluster = try await Cluster.connect(to: launches.map(\.address), timeout: Self.timeLimit, logger: .silent)
+        try await cluster.closing { cluster in
+            try await cluster.waitFor(members: launches.count, timeout: Self.timeLimit)
             try? await cluster.waitUntilSettled(timeout: Self.settlingTime)
-            await cluster.close()
-        } catch {
-            await cluster.close()
-            throw error
         }
     }
 
@@ -231,10 +228,10 @@ actor DevNodes {
             await nodes[position].stop()
             try startAgain(position)
             do {
-                try await nodes[position].waitUntilReady(timeout: Self.patience)
-                try await waitUntilWhole()
+                try await nodes[position].waitUntilReady(timeout: Self.timeLimit)
+                try await waitUntilSettled()
             } catch {
-                told.insert(nodes[position].pid)
+                reported.insert(nodes[position].pid)
                 throw error
             }
             body(launches[position].name, ContinuousClock.now - start)
@@ -252,7 +249,7 @@ actor DevNodes {
         guard !isEnding else { return [] }
         return nodes.indices.compactMap { position in
             let node = nodes[position]
-            guard let exit = node.process.exit, told.insert(node.pid).inserted else { return nil }
+            guard let exit = node.process.exit, reported.insert(node.pid).inserted else { return nil }
             let end = "\(node.launch.name) has ended with \(exit)"
             guard node.isReady else {
                 return
@@ -297,7 +294,7 @@ actor DevNodes {
 }
 
 /// The package of a program: its sources, and how to build it.
-struct SourcePackage: Sendable {
+private struct SourcePackage: Sendable {
     let folder: String
     private let executable: String
 

@@ -9,7 +9,7 @@ struct EffectsCommand: AsyncParsableCommand {
         subcommands: [EffectsList.self, EffectsPause.self, EffectsResume.self])
 }
 
-struct EffectsList: AsyncParsableCommand {
+struct EffectsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List the handlers: where they run, how many effects wait, and which are paused.",
@@ -19,19 +19,17 @@ struct EffectsList: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
         let handlers = try await cluster.withCluster {
-            try await $0.handlers(timeout: timeout).map { HandlerDocument($0) }
+            try await $0.handlers(timeout: cluster.limit).map { HandlerDocument($0) }
         }
-        guard !output.json else { return handlers.forEach { StandardOutput.json($0) } }
         var table = TextTable(("HANDLER", .left), ("NODES", .left), ("WAITING", .right), ("", .left))
         for handler in handlers {
             let nodes = handler.nodes.map { "\($0)" }.joined(separator: " ")
             table.add(
-                Printable.text(handler.name), nodes.isEmpty ? "-" : nodes, "\(handler.waiting)",
+                handler.name, nodes.isEmpty ? "-" : nodes, "\(handler.waiting)",
                 handler.paused ? "paused" : "")
         }
-        table.print()
+        output.show(handlers, table: table)
     }
 }
 
@@ -64,8 +62,7 @@ struct HandlerName: ParsableArguments {
     var name: String
 
     func setPaused(_ isPaused: Bool, _ options: ClusterOptions, _ output: OutputOptions) async throws {
-        let (name, timeout) = (name, options.limit)
-        try await options.withCluster { try await $0.pauseEffects(of: name, isPaused, timeout: timeout) }
+        try await options.withCluster { try await $0.pauseEffects(of: name, isPaused, timeout: options.limit) }
         if output.json { StandardOutput.json(["handler": name]) }
     }
 }

@@ -1,11 +1,11 @@
 public import ArgumentParser
-import HoldfastEngine
 public import HoldfastEntities
 import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProtocol
 
 struct EntityGroup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -27,7 +27,7 @@ struct EntitySend: AsyncParsableCommand {
             it is among the last 100,000 of its shard.
             """)
 
-    @OptionGroup var place: EntityPlace
+    @OptionGroup var entity: EntityArguments
 
     @Argument(help: ArgumentHelp("The command's name.", valueName: "command"))
     var name: String
@@ -48,14 +48,13 @@ struct EntitySend: AsyncParsableCommand {
         // Made once, before the first attempt, so that every retry is the same command.
         let request = requestID ?? UniqueID.random().description
         let receipt = try await cluster.withCluster { cluster in
-            try await RawEntity(cluster, place.kind, place.id, timeout: self.cluster.limit)
+            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit)
                 .send(name, payload, requestID: request, ifRevision: expectation.revision)
         }
-        guard output.json else { return StandardOutput.line(String(decoding: receipt.reply, as: UTF8.self)) }
-        StandardOutput.json(
+        output.show(
             Sent(
-                kind: place.kind, entity: place.id, reply: JSONText(checked: receipt.reply), requestID: request,
-                receipt: ReceiptLine(receipt)))
+                kind: entity.kind, entity: entity.id, reply: JSONText(checked: receipt.reply), requestID: request,
+                receipt: ReceiptLine(receipt)), text: String(decoding: receipt.reply, as: UTF8.self))
     }
 
     private struct Sent: Encodable {
@@ -67,13 +66,13 @@ struct EntitySend: AsyncParsableCommand {
     }
 }
 
-struct EntityAsk: AsyncParsableCommand {
+struct EntityAsk: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "ask",
         abstract: "Ask an entity a query and print its reply.",
         discussion: "For example: entity ask counter alice balance. A query changes nothing and is never recorded.")
 
-    @OptionGroup var place: EntityPlace
+    @OptionGroup var entity: EntityArguments
 
     @Argument(help: ArgumentHelp("The query's name.", valueName: "query"))
     var name: String
@@ -89,12 +88,12 @@ struct EntityAsk: AsyncParsableCommand {
 
     func run() async throws {
         let (reply, revision) = try await cluster.withCluster { cluster in
-            try await RawEntity(cluster, place.kind, place.id, timeout: self.cluster.limit).ask(
+            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit).ask(
                 name, payload, consistency)
         }
-        guard output.json else { return StandardOutput.line(String(decoding: reply, as: UTF8.self)) }
-        StandardOutput.json(
-            Asked(kind: place.kind, entity: place.id, reply: JSONText(checked: reply), revision: revision))
+        output.show(
+            Asked(kind: entity.kind, entity: entity.id, reply: JSONText(checked: reply), revision: revision),
+            text: String(decoding: reply, as: UTF8.self))
     }
 
     private struct Asked: Encodable {
@@ -105,13 +104,13 @@ struct EntityAsk: AsyncParsableCommand {
     }
 }
 
-struct EntityGet: AsyncParsableCommand {
+struct EntityGet: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
         abstract: "Print an entity's state.",
         discussion: "An entity that nobody has touched has its kind's first state, at revision 0.")
 
-    @OptionGroup var place: EntityPlace
+    @OptionGroup var entity: EntityArguments
 
     @Option(help: "linearizable: everything answered before; local: what one replica has applied, possibly old.")
     var consistency = ReadConsistency.linearizable
@@ -121,11 +120,11 @@ struct EntityGet: AsyncParsableCommand {
 
     func run() async throws {
         let (state, revision) = try await cluster.withCluster { cluster in
-            try await RawEntity(cluster, place.kind, place.id, timeout: self.cluster.limit).state(consistency)
+            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit).state(consistency)
         }
-        guard output.json else { return StandardOutput.line(String(decoding: state, as: UTF8.self)) }
-        StandardOutput.json(
-            Shown(kind: place.kind, entity: place.id, state: JSONText(checked: state), revision: revision))
+        output.show(
+            Shown(kind: entity.kind, entity: entity.id, state: JSONText(checked: state), revision: revision),
+            text: String(decoding: state, as: UTF8.self))
     }
 
     private struct Shown: Encodable {
@@ -136,7 +135,7 @@ struct EntityGet: AsyncParsableCommand {
     }
 }
 
-struct EntityListing: AsyncParsableCommand {
+struct EntityListing: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List the entities of a kind that something has happened to.",
@@ -220,7 +219,7 @@ struct EntityTimers: AsyncParsableCommand {
         abstract: "List an entity's timers, or cancel one.",
         discussion: "One a line, with tabs between: name, when it is due, the command that it sends.")
 
-    @OptionGroup var place: EntityPlace
+    @OptionGroup var entity: EntityArguments
 
     @Option(help: ArgumentHelp("Take back the timer of this name.", valueName: "name"))
     var cancel: String?
@@ -229,19 +228,14 @@ struct EntityTimers: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
         let timers = try await cluster.withCluster { cluster in
-            let questions = try await cluster.questions(about: place.kind, timeout: timeout)
-            let found = try await questions.timers(of: place.id, cancelling: cancel)
+            let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
+            let found = try await questions.timers(of: entity.id, cancelling: cancel)
             return cancel == nil ? found.map { WorkDocument($0.shard, $0.work) } : []
         }
         for timer in timers {
-            guard !output.json else {
-                StandardOutput.json(timer)
-                continue
-            }
-            StandardOutput.line(
-                [timer.name, timer.due, timer.command].map { Printable.text($0 ?? "") }.joined(separator: "\t"))
+            let cells = [timer.name, timer.due, timer.command].map { Printable.text($0 ?? "") }
+            output.show(timer, text: cells.joined(separator: "\t"))
         }
     }
 }
@@ -265,14 +259,13 @@ struct EntityRemake: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let (kind, id, timeout) = (kind, id, cluster.limit)
         let document = try await cluster.withCluster {
-            RemakeDocument(kind, try await $0.remake(id, of: kind, timeout: timeout))
+            RemakeDocument(kind, try await $0.remake(id, of: kind, timeout: cluster.limit))
         }
         guard !output.json else { return StandardOutput.json(document) }
         let nodes = document.nodes.map { "\($0)" }.joined(separator: " ")
         StandardOutput.line(
-            "\(document.entities) \(document.entities == 1 ? "state" : "states") made again on \(document.nodes.count == 1 ? "node" : "nodes") \(nodes)"
+            "\(counted(document.entities, "state", "states")) made again on \(document.nodes.count == 1 ? "node" : "nodes") \(nodes)"
         )
         for pending in document.pending {
             StandardOutput.line("node \(pending.node) \(Printable.text(pending.reason))")
@@ -289,7 +282,7 @@ struct EntityErase: AsyncParsableCommand {
             it stays, as do backups made before. Nodes that are away wipe their journals when they are back: the receipt says which.
             """)
 
-    @OptionGroup var place: EntityPlace
+    @OptionGroup var entity: EntityArguments
 
     @Flag(help: "Do it. Without this nothing happens.")
     var yes = false
@@ -303,16 +296,15 @@ struct EntityErase: AsyncParsableCommand {
     func validate() throws {
         guard yes else {
             throw ValidationError(
-                "what is erased cannot be brought back; add --yes to erase \(place.kind)/\(place.id).")
+                "what is erased cannot be brought back; add --yes to erase \(entity.kind)/\(entity.id).")
         }
     }
 
     func run() async throws {
-        let timeout = cluster.limit
         let document = try await cluster.withCluster { cluster in
-            let questions = try await cluster.questions(about: place.kind, timeout: timeout)
+            let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
             return try await ErasureDocument(
-                erasing: place.id, by: questions, patience: wait ? self.cluster.longLimit : .seconds(2))
+                erasing: entity.id, by: questions, patience: wait ? self.cluster.longLimit : .seconds(2))
         }
         if output.json {
             StandardOutput.json(document)
@@ -333,7 +325,7 @@ struct EntityErase: AsyncParsableCommand {
 }
 
 /// Selects an entity.
-struct EntityPlace: ParsableArguments {
+struct EntityArguments: ParsableArguments {
     @Argument(help: "The entity's kind, as in counter.")
     var kind: String
 

@@ -3,6 +3,7 @@ import Foundation
 import HoldfastGateway
 import HoldfastJournal
 import HoldfastOperations
+import HoldfastProcesses
 
 struct JournalExport: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -33,23 +34,15 @@ struct JournalExport: ParsableCommand {
         let reader = try data.map { try JournalReader(directory: $0) } ?? BackupSource(from!).reader
         defer { reader.close() }
         let sink = try LineSink(path: to)
-        do {
-            let bar = ProgressBar("exporting", .count("entries"), isQuiet: output.json)
-            defer { bar.end() }
-            let entries = try Exportation.write(
-                reader, progress: { bar.show($0, of: $1) }, line: { try sink.write($0) })
-            try sink.finish()
-            guard let to else { return }
-            bar.end()
-            if output.json {
-                StandardOutput.json(Exported(path: to, entries: entries, lines: sink.lines))
-            } else {
-                StandardOutput.line("\(to): \(entries) entries in \(sink.lines) lines")
-            }
-        } catch {
-            sink.discard()
-            throw error
+        defer { sink.discard() }
+        let entries = try output.withProgress("exporting") {
+            try Exporter.write(reader, progress: $0.show, line: sink.write)
         }
+        try sink.finish()
+        guard let to else { return }
+        output.show(
+            Exported(path: to, entries: entries, lines: sink.lines),
+            text: "\(to): \(entries) entries in \(sink.lines) lines")
     }
 
     private struct Exported: Encodable {
@@ -81,27 +74,19 @@ struct JournalImport: ParsableCommand {
     func run() throws {
         var lines = try LineSource(path: from)
         defer { lines.end() }
-        let folder = try NewFolder(data, for: "import")
         let size = from.flatMap { try? FileManager.default.attributesOfItem(atPath: $0)[.size] as? Int }
-        do {
-            let bar = ProgressBar("importing", .bytes, isQuiet: output.json)
-            defer { bar.end() }
-            var importation = Importation(name: from ?? "standard input")
-            try importation.write(&lines, to: folder.draft) { bar.show($0, of: size.map(Int64.init)) }
+        var importer = Importer(name: from ?? "standard input")
+        try NewFolder(data, for: "import").fill { folder in
+            try output.withProgress("importing", .bytes) { bar in
+                try importer.write(&lines, to: folder.draft) { bar.show($0, of: size.map(Int64.init)) }
+            }
             try folder.moveIntoPlace()
-            bar.end()
-            show(importation.summary)
-        } catch {
-            folder.discard()
-            throw folder.explaining(error)
         }
-    }
-
-    private func show(_ summary: Importation.Summary) {
-        guard !output.json else { return StandardOutput.json(summary) }
-        StandardOutput.line(
-            "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)")
-        StandardOutput.line("Start it with: holdfast node --data \(data)")
+        let summary = importer.summary
+        output.show(
+            summary,
+            text: "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)",
+            "Start it with: \(Program.current.name) node --data \(data)")
     }
 }
 
@@ -131,17 +116,16 @@ final class LineSink {
         }
         let target = try DurableFile.resolved(path)
         self.target = target
-        draft = target + "." + Leftovers.name(for: "export")
+        draft = target + "." + Drafts.name(for: "export")
         guard !FileManager.default.fileExists(atPath: target) else {
-            throw CommandFailure(
-                .journal, "cannot-write",
+            throw CommandFailure.cannotWrite(
                 "there is a file \(path) already, and an export replaces none. Name another one.")
         }
-        Leftovers.add(draft)
+        Drafts.add(draft)
         file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard file >= 0 else {
             let code = errno
-            Leftovers.remove(draft)
+            Drafts.remove(draft)
             throw DurableFile.failed(path, at: draft, code)
         }
     }
@@ -161,29 +145,22 @@ final class LineSink {
         close(file)
         file = -1
         try DurableFile.place(draft, as: target)
-        Leftovers.remove(draft)
+        Drafts.remove(draft)
     }
 
+    /// Deletes the draft, unless `finish` has given it its name.
     func discard() {
         guard target != nil else { return }
         if file >= 0 { close(file) }
         unlink(draft)
-        Leftovers.remove(draft)
+        Drafts.remove(draft)
     }
 
     private func drain() throws(CommandFailure) {
-        var written = 0
-        while written < buffer.count {
-            let count = buffer.withUnsafeBytes {
-                Foundation.write(file, $0.baseAddress! + written, buffer.count - written)
-            }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else {
-                // The reader has ended, as with `head`.
-                if target == nil, errno == EPIPE { CommandExit.done.exit() }
-                throw DurableFile.failed(path ?? "standard output")
-            }
-            written += count
+        guard writeAll(buffer, to: file) else {
+            // The reader has ended, as with `head`.
+            if target == nil, errno == EPIPE { CommandExit.done.exit() }
+            throw DurableFile.failed(path ?? "standard output")
         }
         buffer.removeAll(keepingCapacity: true)
     }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import HoldfastOperations
+import HoldfastProcesses
 import HoldfastStarter
 
 struct InitCommand: ParsableCommand {
@@ -31,7 +32,10 @@ struct InitCommand: ParsableCommand {
             throw CommandFailure.usage(error.description)
         }
         try Self.write(starter, to: name)
-        show(starter)
+        output.show(
+            Made(folder: name, files: starter.files.map(\.path)),
+            text: "\(name): created a package with an entity in Sources/App/Stock.swift and its tests",
+            "Build it and run three nodes: cd \(name) && tools/try")
     }
 
     /// Creates the folder completely or not at all.
@@ -40,14 +44,10 @@ struct InitCommand: ParsableCommand {
             throw CommandFailure.usage(
                 "the folder \(path) is there and not empty: nothing was written. Choose another name, or empty it")
         }
-        let folder = try NewFolder(path, for: "package")
-        do {
+        try NewFolder(path, for: "package").fill { folder in
             for file in starter.files { try write(file, in: folder.draft) }
             chmod(folder.draft, 0o777 & ~mask)
             try folder.moveIntoPlace()
-        } catch {
-            folder.discard()
-            throw error
         }
     }
 
@@ -65,19 +65,11 @@ struct InitCommand: ParsableCommand {
         return mask
     }()
 
-    private func show(_ starter: Starter) {
-        guard !output.json else { return StandardOutput.json(Made(folder: name, files: starter.files.map(\.path))) }
-        StandardOutput.line("\(name): an entity in Sources/App/Stock.swift, its tests, and what runs it")
-        StandardOutput.line("Build it and run three nodes: cd \(name) && tools/try")
-    }
-
     private struct Made: Encodable {
         var folder: String
         var files: [String]
     }
-}
 
-extension InitCommand {
     private func source() throws(CommandFailure) -> Starter.Source {
         guard let holdfast else {
             guard let checkout = Self.checkout(above: ownExecutable()) else {

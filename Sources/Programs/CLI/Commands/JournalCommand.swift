@@ -1,12 +1,12 @@
 import ArgumentParser
 import Foundation
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastShards
 
 struct JournalCommand: AsyncParsableCommand {
@@ -23,18 +23,18 @@ struct JournalCommand: AsyncParsableCommand {
 }
 
 /// Selects the journal.
-struct JournalPlace: ParsableArguments {
+struct JournalOption: ParsableArguments {
     @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
     var data: String
 }
 
-struct JournalStatus: ParsableCommand {
+struct JournalStatus: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show whose file it is and how far each shard's log goes.",
         discussion: "COMMITTED is at most a second behind a running node; entities are stored as of CHECKPOINT.")
 
-    @OptionGroup var journal: JournalPlace
+    @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
 
     func run() throws {
@@ -51,9 +51,9 @@ struct JournalStatus: ParsableCommand {
         var node: UInt32?
         var name: String?
         var startCounter: UInt64
-        var shards: [Shard]
+        var shards: [ShardLine]
 
-        struct Shard: Encodable {
+        struct ShardLine: Encodable {
             var shard: String
             var term: UInt64
             var vote: UInt32?
@@ -71,7 +71,7 @@ struct JournalStatus: ParsableCommand {
             name = identity.name
             startCounter = identity.starts.count
             self.shards = shards.map { shard in
-                Shard(
+                ShardLine(
                     shard: shard.shard, term: shard.term.rawValue, vote: shard.vote?.rawValue,
                     first: shard.firstIndex.rawValue, last: shard.lastIndex.rawValue,
                     commit: shard.commitIndex.rawValue, checkpoint: shard.checkpointIndex.rawValue)
@@ -80,7 +80,7 @@ struct JournalStatus: ParsableCommand {
 
         func print() {
             StandardOutput.line("journal  \(path)")
-            StandardOutput.line("file     \(file), opened \(startCounter) \(startCounter == 1 ? "time" : "times")")
+            StandardOutput.line("file     \(file), opened \(counted(startCounter, "time", "times"))")
             StandardOutput.line("cluster  \(cluster ?? "none yet")")
             StandardOutput.line("node     \(node.map { "\($0)" } ?? "none yet")\(name.map { " (\($0))" } ?? "")")
             StandardOutput.line("")
@@ -97,7 +97,7 @@ struct JournalStatus: ParsableCommand {
     }
 }
 
-struct JournalEvents: ParsableCommand {
+struct JournalEvents: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
         abstract: "List the committed events, in the order in which this node wrote them.",
@@ -114,7 +114,7 @@ struct JournalEvents: ParsableCommand {
     )
     var positions = false
 
-    @OptionGroup var journal: JournalPlace
+    @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
@@ -142,9 +142,7 @@ struct JournalEvents: ParsableCommand {
         var found: Set<Int64> = []
         for id in ids { found.formUnion(try reader.positionsOfEvents(entity: id)) }
         let sorted = found.sorted()
-        output.json
-            ? StandardOutput.json(["positions": sorted])
-            : StandardOutput.line(sorted.map(String.init).joined(separator: ","))
+        output.show(["positions": sorted], text: sorted.map(String.init).joined(separator: ","))
     }
 
     static func names(_ text: String) -> [(kind: String?, id: String?)] {
@@ -156,7 +154,7 @@ struct JournalEvents: ParsableCommand {
     }
 }
 
-struct JournalRetention: ParsableCommand {
+struct JournalRetention: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "retention",
         abstract: "Show how much history each shard holds, and what keeping less would give up.",
@@ -171,7 +169,7 @@ struct JournalRetention: ParsableCommand {
         transform: WholeNumber.option)
     var keep: UInt64?
 
-    @OptionGroup var journal: JournalPlace
+    @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
 
     func run() throws {
@@ -179,10 +177,7 @@ struct JournalRetention: ParsableCommand {
         defer { reader.close() }
         let shards = try reader.shards().map { Line($0, keep: keep) }
         let space = try reader.space()
-        if output.json {
-            for line in shards { StandardOutput.json(line) }
-            return
-        }
+        guard !output.json else { return shards.forEach { StandardOutput.json($0) } }
         var table = TextTable(
             ("SHARD", .left), ("FIRST", .right), ("LAST", .right), ("HELD", .right), ("CHECKPOINT", .right),
             ("WOULD GO", .right))
@@ -231,32 +226,20 @@ struct JournalCompact: ParsableCommand {
             again by itself.
             """)
 
-    @OptionGroup var journal: JournalPlace
+    @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
 
     func run() throws {
         var options = JournalOptions()
         options.createsFile = false
-        let file = try JournalFile.open(directory: journal.data, options: options)
-        let bar = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
-        defer { bar.end() }
-        do {
-            _ = try file.recover()
-        } catch {
-            try? file.close()
-            throw error
-        }
-        let found = try file.compact { bar.show($0, of: nil) }
-        bar.end()
-        if output.json {
-            StandardOutput.json(
-                Compacted(
-                    path: journal.data, bytesBefore: found.bytesBefore, bytesAfter: found.bytesAfter,
-                    entries: found.verification.entries))
-        } else {
-            StandardOutput.line(
+        let file = try JournalFile.openRecovered(directory: journal.data, options: options)
+        let found = try output.withProgress("verifying") { bar in try file.compact { bar.show($0, of: nil) } }
+        output.show(
+            Compacted(
+                path: journal.data, bytesBefore: found.bytesBefore, bytesAfter: found.bytesAfter,
+                entries: found.verification.entries),
+            text:
                 "\(journal.data): \(Self.text(found.bytesBefore)) before, \(Self.text(found.bytesAfter)) now, verified")
-        }
     }
 
     private static func text(_ bytes: Int) -> String { "\(ProgressBar.grouped(Int64(bytes >> 10))) KiB" }
@@ -283,38 +266,24 @@ struct JournalVerify: AsyncParsableCommand {
             node back from the others.
             """)
 
-    @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
-    var data: String?
-
-    @Option(help: ArgumentHelp("The backup of a node or a cluster.", valueName: "path"), completion: .file())
-    var from: String?
-
     @Flag(
         help:
             "With --connect: compare the newest entries' checksums only, which cover all before them, and read no more."
     )
     var quick = false
 
-    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var source: SourceOptions
     @OptionGroup var output: OutputOptions
 
-    func validate() throws {
-        let environment = ProcessInfo.processInfo.environment["HOLDFAST_CONNECT"] ?? ""
-        let isCluster = !cluster.connect.isEmpty || (!environment.isEmpty && data == nil && from == nil)
-        guard [data != nil, from != nil, isCluster].count(where: { $0 }) == 1 else {
-            throw ValidationError("name one of --data DIR, --from BACKUP and --connect HOST:PORT.")
-        }
-    }
-
     func run() async throws {
-        if let data { return try verify(try JournalReader(directory: data)) }
-        if let from { return try verify(backup: from) }
-        let report = try await cluster.withCluster { cluster in
+        if let data = source.data { return try verify(try JournalReader(directory: data)) }
+        if let from = source.from { return try verify(backup: from) }
+        let report = try await source.cluster.withCluster { cluster in
             let bar = ProgressBar("reading", .count("entries"), isQuiet: output.json)
             defer { bar.end() }
-            return try await ClusterVerification(cluster, isQuick: quick, limit: self.cluster.limit) {
-                bar.show($0, of: $1)
-            }.run()
+            return try await ClusterVerification(
+                cluster, isQuick: quick, limit: source.cluster.limit, progress: bar.show
+            ).run()
         }
         if output.json { StandardOutput.json(report) } else { report.print() }
         try report.check()
@@ -324,23 +293,16 @@ struct JournalVerify: AsyncParsableCommand {
         let source = try BackupSource(path)
         guard source.manifest != nil else { return try verify(source.reader) }
         defer { source.reader.close() }
-        let bar = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
-        defer { bar.end() }
-        let found = try source.verify(replaying: Verification.kinds) { bar.show($0, of: $1) }
-        bar.end()
-        if output.json {
-            StandardOutput.json(VerificationReport(found, path: source.path))
-        } else {
-            StandardOutput.line("sound, and as its manifest says: \(found.text)")
+        let found = try output.withProgress("verifying") {
+            try source.verify(replaying: Verification.kinds, progress: $0.show)
         }
+        output.show(
+            VerificationReport(found, path: source.path), text: "sound, and as its manifest says: \(found.text)")
     }
 
     private func verify(_ reader: JournalReader) throws {
         defer { reader.close() }
-        let bar = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
-        let total = try reader.rowCountMax()
-        let found = try reader.verify(replaying: Verification.kinds) { bar.show($0, of: total) }
-        bar.end()
+        let found = try output.verify(reader)
         if output.json {
             StandardOutput.json(VerificationReport(found, path: reader.path))
         } else {
@@ -350,10 +312,9 @@ struct JournalVerify: AsyncParsableCommand {
         }
         guard found.isSound else {
             let count =
-                "\(found.isCut ? "more than " : "")\(found.problems.count) \(found.problems.count == 1 ? "problem" : "problems")"
-            throw CommandFailure(
-                .journal, "corrupt",
-                data.map {
+                "\(found.isCut ? "more than " : "")\(counted(found.problems.count, "problem", "problems"))"
+            throw CommandFailure.corrupt(
+                source.data.map {
                     "\(reader.path) is damaged: \(count). Stop the node and bring it back from the others: "
                         + "holdfast node repair --data \($0) --seed HOST:PORT. Without other nodes, restore a backup."
                 } ?? "\(reader.path) is damaged: \(count). Use another backup.")
@@ -382,6 +343,16 @@ struct VerificationReport: Encodable {
     }
 }
 
+extension OutputOptions {
+    /// Verifies a journal with this program's kinds, and shows the progress.
+    func verify(_ reader: JournalReader) throws -> Verification {
+        let total = try reader.rowCountMax()
+        return try withProgress("verifying") { bar in
+            try reader.verify(replaying: Verification.kinds) { bar.show($0, of: total) }
+        }
+    }
+}
+
 extension Verification {
     /// The kinds whose states this program can rebuild.
     static var kinds: [KindRuntime] { (Program.current.kinds + SystemKinds.all).map { KindRuntime($0) } }
@@ -406,23 +377,4 @@ extension ClusterVerification.Report {
         )
     }
 
-    /// - Throws: code 1 for damage or a difference, 69 if a part could not be checked.
-    func check() throws(CommandFailure) {
-        if let first = problems.first {
-            throw CommandFailure(
-                .findings, "corrupt",
-                "the journals of this cluster are not what they should be: \(first)\(problems.count > 1 ? " … and \(problems.count - 1) more" : ""). "
-                    + "Bring the damaged node back from the others: holdfast node repair --data DIR --seed HOST:PORT")
-        }
-        if let first = differing.first {
-            throw CommandFailure(
-                .findings, "states-differ",
-                "the replicas have made different states of the same events: of \(first)\(differing.count > 1 ? " and \(differing.count - 1) more" : ""). If all nodes run "
-                    + "the same program, make them again: holdfast entity remake KIND ID")
-        }
-        if let first = unchecked.first {
-            throw CommandFailure(
-                .unavailable, "unchecked", "not everything could be checked: \(first). What was checked is sound.")
-        }
-    }
 }

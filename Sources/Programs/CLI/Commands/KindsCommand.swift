@@ -10,7 +10,7 @@ struct KindsCommand: AsyncParsableCommand {
         subcommands: [KindsList.self, KindsActivate.self], defaultSubcommand: KindsList.self)
 }
 
-struct KindsList: AsyncParsableCommand {
+struct KindsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "Show which version of each kind's code runs on which node, and serves which shards.",
@@ -25,8 +25,9 @@ struct KindsList: AsyncParsableCommand {
 
     func run() async throws {
         let own = Dictionary(Program.current.kinds.map { ($0.kind, $0.version) }) { $1 }
-        let timeout = cluster.limit
-        let kinds = try await cluster.withCluster { try await KindDocument.all(of: $0, own: own, timeout: timeout) }
+        let kinds = try await cluster.withCluster {
+            try await KindDocument.all(of: $0, own: own, timeout: cluster.limit)
+        }
         guard !output.json else { return kinds.forEach { StandardOutput.json($0) } }
         var table = TextTable(("KIND", .left), ("THIS PROGRAM", .left), ("MEMBERS", .left), ("SHARDS", .left))
         for kind in kinds {
@@ -77,8 +78,7 @@ struct KindsActivate: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let (kind, version, timeout) = (kind, version, cluster.limit)
-        try await cluster.withCluster { try await $0.questions(about: kind, timeout: timeout).activate(version) }
+        try await cluster.withCluster { try await $0.questions(about: kind, timeout: cluster.limit).activate(version) }
         if output.json { StandardOutput.json(ActivationDocument(kind: kind, version: version)) }
     }
 }

@@ -1,9 +1,9 @@
 import ArgumentParser
 import HoldfastDirectory
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastNode
+import HoldfastProtocol
 
 struct OutboxCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -12,7 +12,7 @@ struct OutboxCommand: AsyncParsableCommand {
         subcommands: [OutboxList.self, OutboxRetry.self, OutboxDrop.self])
 }
 
-struct OutboxList: AsyncParsableCommand {
+struct OutboxList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List what the shards have still to deliver or have done.",
@@ -31,12 +31,14 @@ struct OutboxList: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
         let items = try await cluster.withCluster { cluster in
             var items: [WorkDocument] = []
-            let kinds = if let kind { [kind] } else { try await cluster.clusterMap(timeout: timeout).kinds.map(\.name) }
+            let kinds =
+                if let kind { [kind] } else {
+                    try await cluster.clusterMap(timeout: self.cluster.limit).kinds.map(\.name)
+                }
             for kind in kinds {
-                let questions = try await cluster.questions(about: kind, timeout: timeout)
+                let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
                 items += try await questions.work(isParkedOnly: parked) { $0.isInOutbox }.map {
                     WorkDocument($0.shard, $0.work)
                 }
@@ -44,16 +46,12 @@ struct OutboxList: AsyncParsableCommand {
             return items
         }
         for item in items {
-            guard !output.json else {
-                StandardOutput.json(item)
-                continue
-            }
             let what = item.to.map { "\(item.command ?? "") to \($0.kind)/\($0.id)" } ?? item.name ?? item.type
-            StandardOutput.line(
-                [
-                    item.id, "\(item.kind)/\(item.entity)", what, "\(item.attempts)", item.parked ?? "",
-                    item.problem ?? "",
-                ].map { Printable.text($0) }.joined(separator: "\t"))
+            let cells = [
+                item.id, "\(item.kind)/\(item.entity)", what, "\(item.attempts)", item.parked ?? "",
+                item.problem ?? "",
+            ]
+            output.show(item, text: cells.map { Printable.text($0) }.joined(separator: "\t"))
         }
     }
 }
@@ -92,12 +90,10 @@ struct OutboxRetry: AsyncParsableCommand {
 
     func run() async throws {
         if let id { return try await settle(id, isDropped: false, cluster, output) }
-        let (kind, handler, timeout) = (kind, handler, cluster.limit)
         let count = try await cluster.withCluster {
-            try await $0.retryWork(ofKind: kind, handler: handler, timeout: timeout)
+            try await $0.retryWork(ofKind: kind, handler: handler, timeout: cluster.limit)
         }
-        output.json
-            ? StandardOutput.json(RetriedWork(retried: count)) : StandardOutput.line("tried again: \(count)")
+        output.show(RetriedWork(retried: count), text: "tried again: \(count)")
     }
 }
 

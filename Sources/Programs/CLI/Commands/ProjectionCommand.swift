@@ -3,7 +3,7 @@ import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 
-struct ProjectionGroup: AsyncParsableCommand {
+struct ProjectionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "projection",
         abstract: "Look after the read models of this program, in the folder where it keeps them.",
@@ -36,9 +36,10 @@ struct ProjectionRebuild: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        try await ProjectionGroup.models(with: name).rebuild(name)
-        guard !output.json else { return StandardOutput.json(["rebuilding": name]) }
-        StandardOutput.line("the rows of \(Printable.text(name)) are being rebuilt; the old ones stay until then")
+        try await ProjectionCommand.models(with: name).rebuild(name)
+        output.show(
+            ["rebuilding": name],
+            text: "the rows of \(Printable.text(name)) are being rebuilt; the old ones stay until then")
     }
 }
 
@@ -55,21 +56,17 @@ struct ProjectionSkip: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let stops = try await ProjectionGroup.models(with: name).skip(name)
+        let stops = try await ProjectionCommand.models(with: name).skip(name)
         guard !stops.isEmpty else {
             throw CommandFailure.noSuchThing("\(name) waits at no change; nothing was skipped")
         }
         for stop in stops {
-            if output.json {
-                StandardOutput.json(stop)
-            } else {
-                StandardOutput.line(Printable.text("\(stop.kind)/\(stop.id)  \(stop.revision)  \(stop.error)"))
-            }
+            output.show(stop, text: Printable.text("\(stop.kind)/\(stop.id)  \(stop.revision)  \(stop.error)"))
         }
     }
 }
 
-struct ProjectionList: AsyncParsableCommand {
+struct ProjectionList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List the read models, how many entries of the log each is behind, and what it waits at.")
@@ -78,11 +75,10 @@ struct ProjectionList: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        guard let standings = try await Program.current.readModels?.standings(), !standings.isEmpty else { return }
+        guard let states = try await Program.current.readModels?.standings(), !states.isEmpty else { return }
         let models = try await cluster.withCluster { cluster in
-            try await ReadModelDocument.list(standings, of: cluster, timeout: self.cluster.limit)
+            try await ReadModelDocument.list(states, of: cluster, timeout: self.cluster.limit)
         }
-        guard !output.json else { return models.forEach { StandardOutput.json($0) } }
         var table = TextTable(
             ("NAME", .left), ("VERSION", .right), ("BEHIND", .right), ("STATE", .left), ("FILE", .left))
         for model in models {
@@ -90,6 +86,6 @@ struct ProjectionList: AsyncParsableCommand {
                 model.name, model.version.map(String.init) ?? "-", model.behind.map(String.init) ?? "-", model.state,
                 model.path)
         }
-        table.print()
+        output.show(models, table: table)
     }
 }

@@ -22,9 +22,7 @@ struct TimersRelease: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timeout = cluster.limit
-        let count = try await cluster.withCluster { try await $0.releaseTimers(timeout: timeout) }
-        output.json
-            ? StandardOutput.json(ReleasedTimers(released: count)) : StandardOutput.line("timers released: \(count)")
+        let count = try await cluster.withCluster { try await $0.releaseTimers(timeout: cluster.limit) }
+        output.show(ReleasedTimers(released: count), text: "timers released: \(count)")
     }
 }

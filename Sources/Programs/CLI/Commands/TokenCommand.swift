@@ -78,11 +78,8 @@ struct TokenCreate: ParsableCommand {
             }
             token = made
         }
-        if options.output.json {
-            StandardOutput.json(Created(name: name, role: role, limits: limits.isEmpty ? nil : limits, token: token))
-        } else {
-            StandardOutput.line(token)
-        }
+        options.output.show(
+            Created(name: name, role: role, limits: limits.isEmpty ? nil : limits, token: token), text: token)
     }
 
     static func parseRole(_ text: String) throws -> AccessRole {
@@ -98,27 +95,19 @@ struct TokenCreate: ParsableCommand {
     }
 }
 
-struct TokenList: ParsableCommand {
+struct TokenList: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "Show names, roles and limits.")
 
     @OptionGroup var options: TokenOptions
 
     func run() throws {
         let tokens = try TokenFile(path: options.file).read().tokens
-        if options.output.json {
-            for token in tokens {
-                StandardOutput.json(
-                    Listed(name: token.name, role: token.role, limits: token.limits, created: token.created))
-            }
-        } else {
-            var table = TextTable(("NAME", .left), ("ROLE", .left), ("CREATED", .left), ("ONLY", .left))
-            for token in tokens {
-                table.add(
-                    Printable.text(token.name), token.role.rawValue, token.created,
-                    Printable.text(Self.text(token.limits)))
-            }
-            table.print()
+        var table = TextTable(("NAME", .left), ("ROLE", .left), ("CREATED", .left), ("ONLY", .left))
+        for token in tokens {
+            table.add(token.name, token.role.rawValue, token.created, Self.text(token.limits))
         }
+        options.output.show(
+            tokens.map { Listed(name: $0.name, role: $0.role, limits: $0.limits, created: $0.created) }, table: table)
     }
 
     /// `kinds order, cart; ids shop-7:`
@@ -150,14 +139,9 @@ struct TokenRevoke: ParsableCommand {
                 throw CommandFailure.noSuchThing("there is no token named “\(name)” in \(options.file)")
             }
         }
-        if options.output.json {
-            StandardOutput.json(Revoked(revoked: name))
-        } else {
-            StandardOutput.line("\(name) is revoked")
-        }
+        options.output.show(["revoked": name], text: "\(name) is revoked")
     }
 
-    private struct Revoked: Encodable { var revoked: String }
 }
 
 /// A file with access tokens.
@@ -170,7 +154,7 @@ struct TokenFile {
     /// - Parameter isMade: return no tokens if the file does not exist.
     func read(orMake isMade: Bool = false) throws(CommandFailure) -> AccessTokens {
         let bytes: [UInt8]
-        do throws(WholeFile.Trouble) { bytes = try WholeFile.read(path, bytesMax: AccessTokens.fileBytesMax) } catch {
+        do throws(WholeFile.ReadError) { bytes = try WholeFile.read(path, bytesMax: AccessTokens.fileBytesMax) } catch {
             if case .tooLong = error {
                 throw .usage(
                     "the file of tokens \(path) cannot be used: it has more than \(AccessTokens.fileBytesMax) bytes")
@@ -190,7 +174,7 @@ struct TokenFile {
     {
         let target = try DurableFile.resolved(path)
         try FileLock.holding(DurableFile.parent(of: target)) { () throws(CommandFailure) in
-            DurableFile.deleteStaleDrafts(of: target)
+            AtomicFile.deleteStaleDrafts(of: target)
             var tokens = try read(orMake: isMade)
             try body(&tokens)
             try write(tokens)
@@ -202,6 +186,6 @@ struct TokenFile {
         do throws(JSONError) { text = String(decoding: try JSON.encode(tokens), as: UTF8.self) } catch {
             preconditionFailure("tokens are made of text, all of which has JSON: \(error)")
         }
-        try DurableFile.replace(Array((text + "\n").utf8), at: path, mode: 0o600)
+        try AtomicFile.replace(Array((text + "\n").utf8), at: path, mode: 0o600)
     }
 }

@@ -44,12 +44,12 @@ struct DoctorCommand: AsyncParsableCommand {
             // The next checks may take long.
             if !output.json { StandardOutput.flush() }
         }
-        add(MachineReading.take().findings)
-        let configuration = await ConfigurationReading.take(
+        add(MachineChecks.take().findings)
+        let configuration = await ConfigurationChecks.take(
             file: config, data: data, environment: ProcessInfo.processInfo.environment)
         add(configuration.findings)
-        add(await CertificateReading.take([configuration.tls, certificates]).flatMap(\.findings))
-        if let folder = configuration.data { add(FolderReading.take(folder).findings) }
+        add(await CertificateChecks.take([configuration.tls, certificates]).flatMap(\.findings))
+        if let folder = configuration.data { add(FolderChecks.take(folder).findings) }
         add(await clusterFindings())
 
         let problems = findings.count { !$0.well }
@@ -65,21 +65,16 @@ struct DoctorCommand: AsyncParsableCommand {
         var checks: [Finding]
     }
 
-    /// Whether a cluster was named, so that it must answer.
-    private var isClusterNamed: Bool {
-        !cluster.connect.isEmpty || !(ProcessInfo.processInfo.environment["HOLDFAST_CONNECT"] ?? "").isEmpty
-    }
-
     private func clusterFindings() async -> [Finding] {
-        guard isClusterNamed || (data == nil && config == nil) else { return [] }
-        let limit = isClusterNamed ? cluster.limit : min(cluster.limit, .seconds(1))
+        guard cluster.isNamed || (data == nil && config == nil) else { return [] }
+        let limit = cluster.isNamed ? cluster.limit : min(cluster.limit, .seconds(1))
         do {
             return try await cluster.withCluster(within: limit) {
-                await ClusterReading.take($0, timeout: cluster.limit).findings
+                await ClusterChecks.take($0, timeout: cluster.limit).findings
             }
         } catch {
-            let reason = Invocation.failure(from: error)?.message ?? "\(error)"
-            guard isClusterNamed else {
+            let reason = CommandFailure.describing(error).message
+            guard cluster.isNamed else {
                 return [.well(.cluster, "no cluster was looked at: \(reason)", "Use --connect for that.")]
             }
             return [.problem(.cluster, reason, nil)]
@@ -136,20 +131,20 @@ struct Finding: Encodable, Hashable {
 }
 
 /// Limits of this machine that concern every node.
-struct MachineReading {
+struct MachineChecks {
     /// The version of SQLite that this program uses.
     var sqlite: String
     /// How many files a process may have open; a connection is one.
     var openFiles: UInt64
 
-    static func take() -> MachineReading {
+    static func take() -> MachineChecks {
         var limit = rlimit()
         #if canImport(Glibc)
             let result = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
         #else
             let result = getrlimit(RLIMIT_NOFILE, &limit)
         #endif
-        return MachineReading(sqlite: JournalFile.sqliteVersion, openFiles: result == 0 ? UInt64(limit.rlim_cur) : .max)
+        return MachineChecks(sqlite: JournalFile.sqliteVersion, openFiles: result == 0 ? UInt64(limit.rlim_cur) : .max)
     }
 
     var findings: [Finding] { [sqliteFinding, openFilesFinding] }
@@ -198,34 +193,33 @@ struct MachineReading {
 }
 
 /// A node's configuration, read as by `node`.
-struct ConfigurationReading {
+struct ConfigurationChecks {
     /// The node's folder, from the configuration or the option.
     var data: String?
     /// The node's certificates.
     var tls: TLSFiles?
     var findings: [Finding] = []
 
-    static func take(file: String?, data: String?, environment: [String: String]) async -> ConfigurationReading {
-        let named = environment["HOLDFAST_CONFIG"] ?? ""
-        let file = file ?? (named.isEmpty ? nil : named)
+    static func take(file: String?, data: String?, environment: [String: String]) async -> ConfigurationChecks {
+        let file = file ?? environment.nonEmpty("HOLDFAST_CONFIG")
         // An operator's environment may have variables with certificates for commands, which are not a node's.
         let isNode = file != nil || !(environment[Setting.variable("data")] ?? "").isEmpty
-        var reading = ConfigurationReading(data: data)
+        var reading = ConfigurationChecks(data: data)
         guard isNode else { return reading }
         do {
             let options = data.map { ["data": $0] } ?? [:]
             let resolved = try SettingSources(options: options, environment: environment, file: file).resolve()
             reading.data = resolved.settings.data
-            reading.findings = resolved.strayVariables.map { stray in
+            reading.findings = resolved.unknownVariables.map { unknown in
                 .problem(
-                    .configuration, "the variable \(stray.variable) is no setting, and is ignored",
-                    "If \(stray.nearest) was meant, rename it.")
+                    .configuration, "the variable \(unknown.variable) is no setting, and is ignored",
+                    "If \(unknown.nearest) was meant, rename it.")
             }
             reading.tls = try await check(resolved.settings)
             reading.findings.append(
                 .well(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
         } catch {
-            let reason = Invocation.failure(from: error)?.message ?? "\(error)"
+            let reason = CommandFailure.describing(error).message
             reading.findings.append(.problem(.configuration, "no node starts with these settings: \(reason)", nil))
         }
         return reading
@@ -247,47 +241,37 @@ struct ConfigurationReading {
 }
 
 /// A certificate, and the time of the check.
-struct CertificateReading {
+struct CertificateChecks {
     var term: CertificateTerm
     /// Seconds since 1970.
     var now: Int64
 
     /// The certificates of a configuration or of this command's options. Errors in them are reported elsewhere.
-    static func take(_ files: [TLSFiles?]) async -> [CertificateReading] {
-        var readings: [CertificateReading] = []
+    static func take(_ files: [TLSFiles?]) async -> [CertificateChecks] {
+        var readings: [CertificateChecks] = []
         let now = Int64(Date().timeIntervalSince1970)
         for files in files.compactMap({ $0 }) {
             for term in (try? await files.terms()) ?? [] where !readings.contains(where: { $0.term == term }) {
-                readings.append(CertificateReading(term: term, now: now))
+                readings.append(CertificateChecks(term: term, now: now))
             }
         }
         return readings
     }
 
-    var findings: [Finding] {
-        let advice =
-            "Make another in its place (`holdfast certificates`, or your own CA); nodes take up a replaced file without a restart."
+    var findings: [Finding] { [finding] }
+
+    private var finding: Finding {
+        let (file, end) = (term.file, Self.day(term.end))
+        let advice = "Replace it (`holdfast certificates`, or your own CA); nodes reload it without a restart."
         return switch term.standing(at: now) {
-        case .valid: [.well(.certificates, "\(term.file) is valid until \(Self.day(term.end))")]
+        case .valid: .well(.certificates, "\(file) is valid until \(end)")
         case .endsSoon:
-            [
-                .problem(
-                    .certificates,
-                    "\(term.file) is valid until \(Self.day(term.end)) only; after that every connection with it is refused",
-                    advice)
-            ]
-        case .ended:
-            [
-                .problem(
-                    .certificates,
-                    "\(term.file) has expired on \(Self.day(term.end)); every connection with it is refused", advice)
-            ]
+            .problem(.certificates, "\(file) is valid until \(end) only; then connections with it are refused", advice)
+        case .ended: .problem(.certificates, "\(file) has expired on \(end); connections with it are refused", advice)
         case .early:
-            [
-                .problem(
-                    .certificates, "\(term.file) is valid from \(Self.day(term.begin)) on, and not yet",
-                    "See whether this machine's clock is right; else make another one.")
-            ]
+            .problem(
+                .certificates, "\(file) is not yet valid; it begins on \(Self.day(term.begin))",
+                "Check this machine's clock. If it is right, replace the certificate.")
         }
     }
 

@@ -1,11 +1,11 @@
 import ArgumentParser
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 
 struct EventsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -14,20 +14,7 @@ struct EventsCommand: AsyncParsableCommand {
         subcommands: [EventsList.self, EventsFollow.self])
 }
 
-/// Selects the entity and where to begin.
-struct EventsPlace: ParsableArguments {
-    @OptionGroup var entity: EntityPlace
-
-    @Option(
-        help: ArgumentHelp("Only events with a higher revision than this.", valueName: "revision"),
-        transform: WholeNumber.option)
-    var after: UInt64 = 0
-
-    var kind: String { entity.kind }
-    var id: String { entity.id }
-}
-
-struct EventsList: AsyncParsableCommand {
+struct EventsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List an entity's events, oldest first.",
@@ -35,7 +22,11 @@ struct EventsList: AsyncParsableCommand {
             "One event a line: when, which entity, its revision, and the event. Everything answered before is in the list."
     )
 
-    @OptionGroup var place: EventsPlace
+    @OptionGroup var entity: EntityArguments
+
+    @Option(
+        help: ArgumentHelp("Only events after this revision.", valueName: "revision"), transform: WholeNumber.option)
+    var after: UInt64 = 0
 
     @Option(help: ArgumentHelp("Events at most.", valueName: "n"), transform: WholeNumber.option)
     var limit: Int?
@@ -49,12 +40,12 @@ struct EventsList: AsyncParsableCommand {
 
     func run() async throws {
         try await cluster.withCluster { cluster in
-            var reading = EventReading(place)
+            var reader = EventReader(kind: entity.kind, id: entity.id, after: after)
             var left = limit ?? .max
             while left > 0 {
-                let (events, isLast) = try await reading.next(
+                let (events, isLast) = try await reader.next(
                     of: cluster, limit: min(left, Int(EntityHistory.limitMax)), timeout: self.cluster.limit)
-                output.show(events, kind: place.kind, id: place.id)
+                output.show(events, kind: entity.kind, id: entity.id)
                 left -= events.count
                 if isLast { break }
             }
@@ -63,15 +54,13 @@ struct EventsList: AsyncParsableCommand {
 }
 
 /// Reads one entity's events in pages.
-struct EventReading {
+struct EventReader {
     let kind: String
     let entity: [UInt8]
     /// The revision of the last event that was read.
     private(set) var after: UInt64
     private var from = LogIndex.zero
     private var isFirst = true
-
-    init(_ place: EventsPlace) { self.init(kind: place.kind, id: place.id, after: place.after) }
 
     init(kind: String, id: String, after: UInt64) {
         self.kind = kind
@@ -98,17 +87,6 @@ struct EventReading {
             return (page.events, page.isLast)
         case .failed(let failure): throw failure.failure
         case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
-        }
-    }
-}
-
-extension OutputOptions {
-    /// - Parameter types: names of events; empty: all.
-    func show(_ events: [EntityEvent], kind: String, id: String, types: [String] = []) {
-        for var event in events.flatMap(EventDocument.documents) {
-            guard types.isEmpty || event.type.map(types.contains) ?? false else { continue }
-            (event.kind, event.entity) = (kind, id)
-            show(event)
         }
     }
 }
@@ -141,9 +119,16 @@ extension OutputOptions {
     func show(_ event: EventDocument) {
         if json { StandardOutput.json(event) } else { StandardOutput.line(event.text) }
     }
-}
 
-extension OutputOptions {
+    /// - Parameter types: names of events; empty: all.
+    func show(_ events: [EntityEvent], kind: String, id: String, types: [String] = []) {
+        for var event in events.flatMap(EventDocument.documents) {
+            guard types.isEmpty || event.type.map(types.contains) ?? false else { continue }
+            (event.kind, event.entity) = (kind, id)
+            show(event)
+        }
+    }
+
     /// One line per event; with `--json`, the last one includes the position after it.
     func lines(_ batch: FeedBatch, kind: String) -> [String] {
         batch.events.enumerated().map { offset, item in

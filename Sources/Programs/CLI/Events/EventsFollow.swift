@@ -1,13 +1,13 @@
 import ArgumentParser
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastProcesses
+import HoldfastProtocol
 import Synchronization
 
-struct EventsFollow: AsyncParsableCommand {
+struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "follow",
         abstract: "List the events of a kind, or of one entity, and go on as they happen.",
@@ -85,16 +85,16 @@ struct EventsFollow: AsyncParsableCommand {
     private var revision: UInt64? { after.flatMap { WholeNumber.parse($0, as: UInt64.self) } }
 
     func run() async throws {
-        let shown = LastShown(after)
+        let shown = OutputPosition(after)
         let progress = ConsumerProgress()
         try await withThrowingTaskGroup(of: Void.self) { group in
             // Started first, as connecting to the cluster may take long.
             group.addTask {
-                await Interruption.obey { _ in
+                await Interruption.handle { _ in
                     if exec != nil, shown.isBusy, StandardError.isTerminal {
                         StandardError.line("\nWaiting for the command to end. Ctrl-C again ends it at once.")
                     }
-                    let last = await shown.close(isPatient: exec != nil)
+                    let last = await shown.close(waitsWithoutLimit: exec != nil)
                     if consumer != nil { await finish(progress) }
                     end(after: last)
                 }
@@ -126,7 +126,7 @@ struct EventsFollow: AsyncParsableCommand {
     }
 
     /// Events that cannot be acknowledged in time come again.
-    func finish(_ progress: ConsumerProgress) async {
+    private func finish(_ progress: ConsumerProgress) async {
         await withTaskGroup(of: Void.self) { group in
             group.addTask { try? await progress.end() }
             group.addTask { try? await Task.sleep(for: .seconds(2)) }
@@ -135,11 +135,11 @@ struct EventsFollow: AsyncParsableCommand {
         }
     }
 
-    private func follow(_ id: String, _ cluster: Cluster, _ shown: LastShown) async throws {
-        var reading = EventReading(kind: kind, id: id, after: revision ?? 0)
-        try await goOn(every: .milliseconds(200)) {
-            let (events, isLast) = try await reading.next(of: cluster, timeout: self.cluster.limit)
-            let isShown = await shown.advance(to: "\(reading.after)") {
+    private func follow(_ id: String, _ cluster: Cluster, _ shown: OutputPosition) async throws {
+        var reader = EventReader(kind: kind, id: id, after: revision ?? 0)
+        try await poll(every: .milliseconds(200)) {
+            let (events, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
+            let isShown = await shown.advance(to: "\(reader.after)") {
                 output.show(events, kind: kind, id: id, types: type)
                 if !events.isEmpty { StandardOutput.flush() }
             }
@@ -147,20 +147,14 @@ struct EventsFollow: AsyncParsableCommand {
         }
     }
 
-    var start: FeedStart {
-        get throws {
-            switch after {
-            case nil: .oldest
-            case "now": .now
-            case .some(let text): .after(try FeedPosition(text))
-            }
-        }
+    private var start: FeedStart {
+        get throws { try FeedStart(argument: after ?? "oldest") }
     }
 
-    private func followKind(_ cluster: Cluster, _ shown: LastShown) async throws {
+    private func followKind(_ cluster: Cluster, _ shown: OutputPosition) async throws {
         let start = try start
         var batches: FeedBatches?
-        try await goOn(every: .milliseconds(50)) {
+        try await poll(every: .milliseconds(50)) {
             if batches == nil {
                 let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
                 batches = FeedBatches(questions, from: start, types: type, limit: 4_096)
@@ -175,7 +169,7 @@ struct EventsFollow: AsyncParsableCommand {
     }
 
     /// Calls `body` until the task is cancelled, without a pause if it returns true.
-    func goOn(every interval: Duration, _ body: () async throws -> Bool) async throws {
+    private func poll(every interval: Duration, _ body: () async throws -> Bool) async throws {
         var isWaiting = false
         while !Task.isCancelled {
             var hasMore = false
@@ -193,34 +187,36 @@ struct EventsFollow: AsyncParsableCommand {
             if !hasMore { try? await Task.sleep(for: interval) }
         }
     }
-}
 
-/// Following a kind as a consumer. An event is acknowledged when it has been processed, not when it has been written.
-extension EventsFollow {
-    func follow(as name: String, _ cluster: Cluster, _ shown: LastShown, _ progress: ConsumerProgress) async throws {
-        var reading = ConsumerReading(
-            name, kind: kind, types: type, isShared: shared, limit: exec == nil ? 4_096 : batch, from: try start,
-            cluster, timeout: self.cluster.limit, progress)
+    // MARK: Consumers
+
+    /// An event is acknowledged when it has been processed, not when it has been written.
+    private func follow(as name: String, _ cluster: Cluster, _ shown: OutputPosition, _ progress: ConsumerProgress)
+        async throws
+    {
+        var reader = ConsumerReader(
+            name: name, kind: kind, types: type, isShared: shared, limit: exec == nil ? 4_096 : batch, cluster: cluster,
+            timeout: self.cluster.limit, start: try start, progress: progress)
         var pipe = PipedEvents()
         var pause = Self.pauses.lowerBound
-        try await goOn(every: .milliseconds(50)) {
+        try await poll(every: .milliseconds(50)) {
             // The command is ending and gives up the name.
             guard shown.isOpen else { return false }
-            if exec == nil, OutputReader.isProgram, OutputReader.standing == .isGone { await leave(progress) }
+            if exec == nil, OutputReader.isProgram, OutputReader.state == .isGone { await leave(progress) }
             // Must succeed before the worker gets more events.
             if exec != nil { try await progress.acknowledge() }
-            guard let batch = try await reading.next() else { return false }
+            guard let batch = try await reader.next() else { return false }
             do {
                 if let exec, !batch.events.isEmpty {
                     guard try await run(exec, batch, shown, pause) else {
-                        reading.goBack()
+                        reader.goBack()
                         pause = min(pause * 2, Self.pauses.upperBound)
                         return true
                     }
                     pause = Self.pauses.lowerBound
                 } else if exec == nil, OutputReader.isProgram {
-                    guard try await pipe.write(batch, output.lines(batch, kind: kind), &reading, shown) else {
-                        if OutputReader.standing == .isGone { await leave(progress) }
+                    guard try await pipe.write(batch, output.lines(batch, kind: kind), &reader, shown) else {
+                        if OutputReader.state == .isGone { await leave(progress) }
                         return true
                     }
                     return batch.hasMore
@@ -234,12 +230,12 @@ extension EventsFollow {
                     }
                     guard isShown else { return false }
                 }
-                reading.pass(batch.position)
+                reader.pass(batch.position)
                 progress.done(through: batch.position)
                 try await progress.acknowledgeIfDue()
             } catch {
                 // So that the rest of the batch is read again.
-                reading.goBack()
+                reader.goBack()
                 throw error
             }
             return batch.hasMore
@@ -250,7 +246,8 @@ extension EventsFollow {
     private static let pauses: ClosedRange<Duration> = .milliseconds(500)...(.seconds(30))
 
     /// - Returns: whether the command has processed the events.
-    private func run(_ command: String, _ batch: FeedBatch, _ shown: LastShown, _ pause: Duration) async throws -> Bool
+    private func run(_ command: String, _ batch: FeedBatch, _ shown: OutputPosition, _ pause: Duration) async throws
+        -> Bool
     {
         var status = ExitStatus.code(0)
         let input = output.lines(batch, kind: kind).map { $0 + "\n" }.joined()
@@ -278,7 +275,7 @@ private struct PipedEvents {
     private var open: (shard: Int, place: LogPlace?)?
 
     /// - Returns: false if it stopped before the end of the batch.
-    mutating func write(_ batch: FeedBatch, _ lines: [String], _ reading: inout ConsumerReading, _ shown: LastShown)
+    mutating func write(_ batch: FeedBatch, _ lines: [String], _ reader: inout ConsumerReader, _ shown: OutputPosition)
         async throws -> Bool
     {
         let positions = BatchPositions(batch)
@@ -290,22 +287,22 @@ private struct PipedEvents {
             guard isWritten, await OutputReader.wait(while: { shown.isOpen }) == .hasTaken else { return false }
             let (before, shard) = (positions.position(behind: offset), batch.events[offset].shard)
             open = (shard, before.places[shard])
-            reading.pass(positions.position(behind: offset + 1))
-            reading.progress.done(through: before)
-            try await reading.progress.acknowledgeIfDue()
-            if try await reading.hasMoved() { return false }
+            reader.pass(positions.position(behind: offset + 1))
+            reader.progress.done(through: before)
+            try await reader.progress.acknowledgeIfDue()
+            if try await reader.hasMoved() { return false }
         }
-        reading.pass(batch.position)
+        reader.pass(batch.position)
         var done = batch.position
         if let open { done.places[open.shard] = open.place }
-        reading.progress.done(through: done)
-        try await reading.progress.acknowledgeIfDue()
+        reader.progress.done(through: done)
+        try await reader.progress.acknowledgeIfDue()
         return true
     }
 }
 
 /// The revision or position up to which everything is printed.
-final class LastShown: Sendable {
+final class OutputPosition: Sendable {
     private let place: Mutex<String?>
     private let isWriting = Atomic(false)
     private let isClosed = Atomic(false)
@@ -327,11 +324,10 @@ final class LastShown: Sendable {
     var isOpen: Bool { !isClosed.load(ordering: .sequentiallyConsistent) }
 
     /// Stops printing. Waits a moment for the current output, which blocks if its reader has stopped reading.
-    /// - Parameter isPatient: waits as long as it takes.
-    func close(isPatient: Bool = false) async -> String? {
+    func close(waitsWithoutLimit: Bool = false) async -> String? {
         isClosed.store(true, ordering: .sequentiallyConsistent)
         var rounds = 0
-        while isBusy, isPatient || rounds < 50 {
+        while isBusy, waitsWithoutLimit || rounds < 50 {
             rounds += 1
             try? await Task.sleep(for: .milliseconds(10))
         }

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJournal
 import HoldfastOperations
+import HoldfastProcesses
 import Synchronization
 
 /// Creates a folder completely or not at all: as a draft that is then moved into place.
@@ -29,7 +30,7 @@ final class NewFolder {
         while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed.removeLast() }
         self.path = trimmed
         self.purpose = purpose
-        let name = Leftovers.name(for: purpose)
+        let name = Drafts.name(for: purpose)
         var isFolder: ObjCBool = false
         isInside = FileManager.default.fileExists(atPath: trimmed, isDirectory: &isFolder)
         if isInside {
@@ -45,37 +46,36 @@ final class NewFolder {
             beside: draft, prefix: isInside ? "." : "\(URL(fileURLWithPath: trimmed).lastPathComponent).",
             purpose: purpose)
         if isInside {
-            let content: [String]
-            do { content = try FileManager.default.contentsOfDirectory(atPath: trimmed) } catch {
-                throw CommandFailure(
-                    .journal, "cannot-write", "\(path) cannot be read: \(DurableFile.reason(error)). Nothing was made.")
-            }
-            guard Self.ignored.isSuperset(of: content) else {
-                if content.contains(where: { Leftovers.isName($0, prefix: ".", purpose: purpose) }) {
-                    throw CommandFailure(
-                        .unavailable, "in-use",
-                        "another \(purpose) is at work in \(path). Nothing was made; wait for it, or name another folder."
-                    )
-                }
-                throw .usage(
-                    "\(path) is not empty, and may be in use; a \(purpose) replaces nothing: name a new folder")
-            }
+            try requireEmpty()
         } else {
-            let parent = DurableFile.parent(of: trimmed)
-            do {
-                try FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
-            } catch {
+            try DurableFile.makeFolder(DurableFile.parent(of: trimmed), otherwise: "Name another place.")
+        }
+        try createDraft()
+    }
+
+    private func requireEmpty() throws(CommandFailure) {
+        let content: [String]
+        do { content = try FileManager.default.contentsOfDirectory(atPath: path) } catch {
+            throw CommandFailure.cannotWrite("\(path) cannot be read: \(DurableFile.reason(error)). Nothing was made.")
+        }
+        guard Self.ignored.isSuperset(of: content) else {
+            if content.contains(where: { Drafts.isName($0, prefix: ".", purpose: purpose) }) {
                 throw CommandFailure(
-                    .journal, "cannot-write",
-                    "\(path) cannot be made: its parent \(parent) cannot: \(DurableFile.reason(error)). Nothing was made."
+                    .unavailable, "in-use",
+                    "another \(purpose) is at work in \(path). Nothing was made; wait for it, or name another folder."
                 )
             }
+            throw .usage(
+                "\(path) is not empty, and may be in use; a \(purpose) replaces nothing: name a new folder")
         }
-        Leftovers.add(draft)
+    }
+
+    private func createDraft() throws(CommandFailure) {
+        Drafts.add(draft)
         repeat {
             guard mkdir(draft, 0o700) == 0 else {
                 let code = errno
-                let place = isInside ? path : DurableFile.parent(of: trimmed)
+                let place = isInside ? path : DurableFile.parent(of: path)
                 throw CommandFailure(
                     .journal, DurableFile.name(code),
                     "nothing can be made in \(place): \(errorText(code)). Nothing was made. Name another place, or let this user write there; a folder "
@@ -94,7 +94,7 @@ final class NewFolder {
     func moveIntoPlace() throws(CommandFailure) {
         try DurableFile.flushFolder(draft)
         if isInside { try moveFilesUp() } else { try moveFolder() }
-        Leftovers.remove(draft)
+        Drafts.remove(draft)
     }
 
     private func moveFolder() throws(CommandFailure) {
@@ -129,16 +129,22 @@ final class NewFolder {
         )
     }
 
+    /// Runs `body`, which writes the draft and moves it into place. Deletes the draft if it does not get that far.
+    func fill<Value>(_ body: (NewFolder) throws -> Value) throws -> Value {
+        defer { discard() }
+        do { return try body(self) } catch { throw explaining(error) }
+    }
+
     func discard() {
         try? FileManager.default.removeItem(atPath: draft)
-        Leftovers.remove(draft)
+        Drafts.remove(draft)
     }
 
     /// Deletes drafts of killed processes for the same folder.
     private static func deleteStale(beside draft: String, prefix: String, purpose: String) {
         let folder = DurableFile.parent(of: draft)
         for name in (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
-        where Leftovers.isName(name, prefix: prefix, purpose: purpose) {
+        where Drafts.isName(name, prefix: prefix, purpose: purpose) {
             let stale = "\(folder)/\(name)"
             let descriptor = open(stale, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
             guard descriptor >= 0 else { continue }

@@ -74,14 +74,16 @@ struct PastMoment: Hashable {
                 "it must be a time as ISO 8601 has it, in UTC (2026-03-01T12:00:00Z or 2026-03-01T12:00:00.123Z), or how long ago it was: "
                     + "90s, 10m, 2h or 3d.")
         }
-        time = WallTime(milliseconds: Self.wallTime(now).milliseconds - count * unit * 1_000)
+        time = WallTime(milliseconds: Int64((now.timeIntervalSince1970 * 1_000).rounded()) - count * unit * 1_000)
     }
 
     private static func digits(_ text: Substring) -> Int64? {
         text.utf8.allSatisfy { (0x30...0x39).contains($0) } ? Int64(text) : nil
     }
 
-    private static func wallTime(_ date: Date) -> WallTime {
-        WallTime(milliseconds: Int64((date.timeIntervalSince1970 * 1_000).rounded()))
-    }
+}
+
+extension [String: String] {
+    /// An environment variable; an empty one counts as not set.
+    func nonEmpty(_ name: String) -> String? { self[name].flatMap { $0.isEmpty ? nil : $0 } }
 }

@@ -32,19 +32,33 @@ struct ClusterOptions: ParsableArguments {
         return list.isEmpty && connect.isEmpty ? [Self.defaultAddress] : list
     }
 
+    /// Whether the option or the environment names a cluster.
+    var isNamed: Bool { !connect.isEmpty || ProcessInfo.processInfo.environment.nonEmpty("HOLDFAST_CONNECT") != nil }
+
     /// Runs `body` with a connection to the cluster, and closes it.
     func withCluster<Value>(within timeout: Duration? = nil, _ body: (Cluster) async throws -> Value) async throws
         -> Value
     {
         let cluster = try await Cluster.connect(
             to: addresses(), timeout: timeout ?? limit, tls: try tls.files(), logger: .silent)
-        do {
-            let value = try await body(cluster)
-            await cluster.close()
-            return value
-        } catch {
-            await cluster.close()
-            throw error
+        return try await cluster.closing(after: body)
+    }
+}
+
+/// Selects a node's journal, a backup or a cluster.
+struct SourceOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("A node's folder. The node may be running.", valueName: "dir"), completion: .directory)
+    var data: String?
+
+    @Option(help: ArgumentHelp("The backup of a node or a cluster.", valueName: "path"), completion: .file())
+    var from: String?
+
+    @OptionGroup var cluster: ClusterOptions
+
+    func validate() throws {
+        let count = [data != nil, from != nil, !cluster.connect.isEmpty].count { $0 }
+        guard count == 1 || (count == 0 && cluster.isNamed) else {
+            throw ValidationError("name one of --data DIR, --from BACKUP and --connect HOST:PORT.")
         }
     }
 }
@@ -63,12 +77,10 @@ struct TLSOptions: ParsableArguments {
     /// Nil without TLS.
     func files(environment: [String: String] = ProcessInfo.processInfo.environment) throws(CommandFailure) -> TLSFiles?
     {
-        func value(_ option: String?, _ name: String) -> String? {
-            option ?? environment[name].flatMap { $0.isEmpty ? nil : $0 }
-        }
-        return try TLSFiles(
-            value(tlsCa, "HOLDFAST_TLS_CA"), value(tlsCertificate, "HOLDFAST_TLS_CERTIFICATE"),
-            value(tlsKey, "HOLDFAST_TLS_KEY"))
+        try TLSFiles(
+            tlsCa ?? environment.nonEmpty("HOLDFAST_TLS_CA"),
+            tlsCertificate ?? environment.nonEmpty("HOLDFAST_TLS_CERTIFICATE"),
+            tlsKey ?? environment.nonEmpty("HOLDFAST_TLS_KEY"))
     }
 }
 

@@ -18,13 +18,14 @@ struct Invocation {
 
     func run() async -> CommandExit {
         do {
+            try RawText.validate()
             let command = try HoldfastCommand.parseAsRoot(arguments)
             StandardOutput.expect(command)
             try await Self.run(command)
             StandardOutput.flush()
             return .done
         } catch {
-            Leftovers.yieldToSignal()
+            Drafts.yieldToSignal()
             StandardOutput.flush()
             return report(error)
         }
@@ -46,11 +47,11 @@ struct Invocation {
             StandardError.line(Self.json(failure))
         } else {
             StandardError.line("Error: \(failure.message)")
-            if let requestID = failure.requestID, failure.exit == .outcomeUnknown {
+            if let requestID = failure.requestID, failure.kind == .outcomeUnknown {
                 StandardError.line("To try again without counting twice, add: --request-id \(requestID)")
             }
         }
-        return failure.exit
+        return failure.kind
     }
 
     /// Help and version are not errors; all other messages of the parser concern usage.
@@ -99,7 +100,6 @@ extension CommandExit {
 package typealias CommandFailure = OperationFailure
 
 extension CommandFailure {
-    var exit: CommandExit { kind }
 
     /// The command may have taken effect.
     init(unknown failure: Failure, requestID: String) {
@@ -117,21 +117,18 @@ extension CommandFailure {
 
 /// The arguments and variables as bytes. The standard library replaces invalid UTF-8, which could make two names equal.
 enum RawText {
-    /// Why the arguments or variables are unusable; nil if they are valid.
-    static func refusal() -> CommandFailure? {
+    static func validate() throws(CommandFailure) {
         for position in 1..<max(1, Int(CommandLine.argc)) {
             guard let argument = CommandLine.unsafeArgv[position], !isUTF8(argument) else { continue }
-            return .usage(
+            throw .usage(
                 "argument \(position), “\(shown(argument))”, has bytes that are not UTF-8; ids, names and paths are UTF-8. Nothing was done."
             )
         }
         let found = ProcessInfo.processInfo.environment.keys.filter { $0.hasPrefix(Setting.variablePrefix) }
         for variable in Set(Setting.variables + found).sorted() {
             guard let value = getenv(variable), !isUTF8(value) else { continue }
-            return .usage(
-                "the variable \(variable), “\(shown(value))”, has bytes that are not UTF-8. Nothing was done.")
+            throw .usage("the variable \(variable), “\(shown(value))”, has bytes that are not UTF-8. Nothing was done.")
         }
-        return nil
     }
 
     private static func bytes(_ text: UnsafePointer<CChar>) -> [UInt8] {

@@ -2,7 +2,7 @@ import Foundation
 import Synchronization
 import UnixSignals
 
-/// Handles SIGINT and SIGTERM for commands that must finish something. Other commands end at once, and `Leftovers` and
+/// Handles SIGINT and SIGTERM for commands that must finish something. Other commands end at once, and `Drafts` and
 /// `Lifeline` clean up.
 enum Interruption {
     /// Runs `body`, and then `end`, also after a signal.
@@ -14,7 +14,7 @@ enum Interruption {
         do {
             try await withThrowingTaskGroup(of: Bool.self) { group in
                 group.addTask {
-                    await obey { code in
+                    await handle { code in
                         await end()
                         StandardOutput.flush()
                         Foundation.exit(exitCode ?? code)
@@ -36,15 +36,15 @@ enum Interruption {
     }
 
     /// Runs `body` at the first signal, with the exit code to use. The second signal ends the process at once.
-    static func obey(_ body: @escaping @Sendable (_ exitCode: Int32) async -> Void) async {
+    static func handle(_ body: @escaping @Sendable (_ exitCode: Int32) async -> Void) async {
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         await withDiscardingTaskGroup { group in
-            var presses = SignalPresses()
+            var counter = SignalCounter()
             for await signal in signals {
                 let exitCode = 128 + signal.rawValue
-                switch presses.press() {
+                switch counter.receive() {
                 case .first: group.addTask { await body(exitCode) }
-                case .echo: break
+                case .duplicate: break
                 case .second: Foundation._exit(exitCode)
                 }
             }
@@ -56,26 +56,26 @@ enum Interruption {
 ///
 /// `timeout`, process managers and scripts signal a process and then its whole group; a terminal signals the group, and
 /// a script may forward the signal.
-struct SignalPresses {
-    enum Press { case first, echo, second }
+struct SignalCounter {
+    enum Occurrence { case first, duplicate, second }
 
     private var first: ContinuousClock.Instant?
     /// A signal within this time is the same one.
-    private static let echoTime = Duration.milliseconds(200)
+    private static let duplicateTime = Duration.milliseconds(200)
 
-    mutating func press(at now: ContinuousClock.Instant = .now) -> Press {
+    mutating func receive(at now: ContinuousClock.Instant = .now) -> Occurrence {
         guard let first else {
             first = now
             return .first
         }
-        return now - first < Self.echoTime ? .echo : .second
+        return now - first < Self.duplicateTime ? .duplicate : .second
     }
 }
 
 /// Set by the first signal; runs the registered actions.
-final class StopSwitch: Sendable {
+final class StopSignal: Sendable {
     private struct State {
-        var isPressed = false
+        var isReceived = false
         var actions: [@Sendable () -> Void] = []
     }
 
@@ -83,10 +83,10 @@ final class StopSwitch: Sendable {
 
     /// False if it was already set.
     @discardableResult
-    func press() -> Bool {
+    func receive() -> Bool {
         let actions: [@Sendable () -> Void]? = state.withLock { state in
-            guard !state.isPressed else { return nil }
-            state.isPressed = true
+            guard !state.isReceived else { return nil }
+            state.isReceived = true
             defer { state.actions = [] }
             return state.actions
         }
@@ -95,25 +95,25 @@ final class StopSwitch: Sendable {
         return true
     }
 
-    /// Runs `action` when the switch is set; immediately if it already is.
-    func onPress(_ action: @escaping @Sendable () -> Void) {
-        let isPressed = state.withLock { state in
-            if !state.isPressed { state.actions.append(action) }
-            return state.isPressed
+    /// Runs `action` when the signal arrives, or at once if it has arrived.
+    func onReceive(_ action: @escaping @Sendable () -> Void) {
+        let isReceived = state.withLock { state in
+            if !state.isReceived { state.actions.append(action) }
+            return state.isReceived
         }
-        if isPressed { action() }
+        if isReceived { action() }
     }
 
-    var isPressed: Bool { state.withLock { $0.isPressed } }
+    var isReceived: Bool { state.withLock { $0.isReceived } }
 }
 
 /// Runs the registered actions on SIGHUP.
-final class ReloadSwitch: Sendable {
+final class ReloadSignal: Sendable {
     private let actions = Mutex<[@Sendable () -> Void]>([])
 
-    func onPress(_ action: @escaping @Sendable () -> Void) { actions.withLock { $0.append(action) } }
+    func onReceive(_ action: @escaping @Sendable () -> Void) { actions.withLock { $0.append(action) } }
 
-    func press() {
+    func receive() {
         for action in actions.withLock({ $0 }) { action() }
     }
 }

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastOperations
+import HoldfastProcesses
 import Yams
 
 /// A configuration file in YAML or JSON: a flat mapping of settings.
@@ -22,10 +23,10 @@ struct ConfigurationFile {
     }
 
     private func read() throws(CommandFailure) -> [UInt8] {
-        do throws(WholeFile.Trouble) { return try WholeFile.read(path, bytesMax: Self.bytesMax) } catch {
+        do throws(WholeFile.ReadError) { return try WholeFile.read(path, bytesMax: Self.bytesMax) } catch {
             switch error {
             case .unreadable(let number):
-                throw .usage("the configuration file \(path) cannot be read: \(String(cString: strerror(number)))")
+                throw .usage("the configuration file \(path) cannot be read: \(errorText(number))")
             case .tooLong: throw unusable("it has more than \(Self.bytesMax) bytes")
             }
         }

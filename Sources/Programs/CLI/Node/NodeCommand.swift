@@ -1,11 +1,11 @@
 import ArgumentParser
 import Foundation
 import HoldfastDirectory
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
+import HoldfastProtocol
 import Logging
 
 struct NodeCommand: AsyncParsableCommand {
@@ -40,16 +40,17 @@ struct NodeCommand: AsyncParsableCommand {
             return try settings.check()
         }
         try settings.check()
-        StandardError.writeAside()
+        StandardError.writeInBackground()
         let program = Program.current
         let logger = Logger(label: program.name) { label in
             var handler = LineLogHandler(label: label, program: program)
             handler.logLevel = settings.logLevel ?? .info
             return handler
         }
-        for stray in resolved.strayVariables {
+        for unknown in resolved.unknownVariables {
             logger.warning(
-                "A variable is no setting.", metadata: ["variable": "\(stray.variable)", "nearest": "\(stray.nearest)"])
+                "A variable is no setting.",
+                metadata: ["variable": "\(unknown.variable)", "nearest": "\(unknown.nearest)"])
         }
         let configuration = try settings.configuration(logger: logger)
         let entrance = try settings.gatewayConfiguration(beside: configuration).map {
@@ -59,7 +60,7 @@ struct NodeCommand: AsyncParsableCommand {
         try await NodeRun(
             configuration: configuration, entrance: entrance, kinds: program.kinds, shards: settings.shards,
             isJSON: output.json,
-            services: { try await program.companions(of: $0) }
+            services: { try await program.allServices(of: $0) }
         ).run()
     }
 
@@ -122,13 +123,12 @@ struct NodeRepair: AsyncParsableCommand {
                 if !output.json { StandardOutput.line("\(data) is set aside as \(place)") }
                 StandardOutput.flush()
             },
-            { bar.show($0, of: $1) })
-        guard !output.json else {
-            return StandardOutput.json(Replaced(replaced: done.replaced, node: done.node, setAside: done.setAside))
-        }
-        StandardOutput.line(
-            "node \(done.node) has taken the place of node \(done.replaced) (\(done.name)) and holds what it held")
-        StandardOutput.line("Start it as before. Once all is well, \(done.setAside) may be deleted.")
+            bar.show)
+        output.show(
+            Replaced(replaced: done.replaced, node: done.node, setAside: done.setAside),
+            text:
+                "node \(done.node) has taken the place of node \(done.replaced) (\(done.name)) and holds what it held",
+            "Start it as before. Once all is well, \(done.setAside) may be deleted.")
     }
 
     private struct Replaced: Encodable {

@@ -20,9 +20,8 @@ struct NodeOptions: ParsableArguments {
     func resolve(environment: [String: String] = ProcessInfo.processInfo.environment) throws(CommandFailure)
         -> ResolvedSettings
     {
-        let named = environment["HOLDFAST_CONFIG"] ?? ""
-        return try SettingSources(
-            options: given.values, environment: environment, file: config ?? (named.isEmpty ? nil : named)
+        try SettingSources(
+            options: given.values, environment: environment, file: config ?? environment.nonEmpty("HOLDFAST_CONFIG")
         ).resolve()
     }
 }

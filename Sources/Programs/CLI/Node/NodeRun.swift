@@ -1,11 +1,11 @@
 import CoreMetrics
 import Foundation
 import HoldfastDirectory
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastTelemetry
 import Logging
 import ServiceLifecycle
@@ -29,7 +29,7 @@ struct NodeRun: Sendable {
     /// Ends the process if the node has not stopped this long after a signal.
     private static let stopMax = Duration.seconds(15)
     /// The same limit for a node whose event loop is blocked, so that it cannot hand over its shards.
-    private static let stillStopMax = Duration.seconds(5)
+    private static let blockedStopMax = Duration.seconds(5)
 
     func run() async throws {
         // Set first, so that signals also end a node that is still looking for its seeds. SIGHUP keeps its default
@@ -38,15 +38,15 @@ struct NodeRun: Sendable {
             configuration.tls == nil && entrance?.configuration.tokensFile == nil
             ? [.sigterm, .sigint] : [.sigterm, .sigint, .sighup]
         let signals = await UnixSignalsSequence(trapping: trapped)
-        let reload = ReloadSwitch()
+        let reload = ReloadSignal()
         try await withThrowingTaskGroup(of: Bool.self) { group in
-            let stop = StopSwitch()
+            let stop = StopSignal()
             group.addTask {
-                await obey(signals, stop, reload)
+                await handle(signals, stop, reload)
                 return false
             }
             group.addTask {
-                try await live(stop, reload)
+                try await serve(stop, reload)
                 return true
             }
             // The task for signals never ends by itself.
@@ -56,18 +56,18 @@ struct NodeRun: Sendable {
     }
 
     /// The first signal stops the node, a second one ends the process.
-    private func obey(_ signals: UnixSignalsSequence, _ stop: StopSwitch, _ reload: ReloadSwitch) async {
-        var presses = SignalPresses()
+    private func handle(_ signals: UnixSignalsSequence, _ stop: StopSignal, _ reload: ReloadSignal) async {
+        var counter = SignalCounter()
         for await signal in signals {
             guard signal != .sighup else {
-                reload.press()
+                reload.receive()
                 continue
             }
-            switch presses.press() {
+            switch counter.receive() {
             case .first:
                 logger.info("Stopping.", metadata: ["signal": "\(signal)"])
-                stop.press()
-            case .echo: break
+                stop.receive()
+            case .duplicate: break
             case .second:
                 logger.warning("A second signal: ending at once.")
                 StandardError.finish()
@@ -76,27 +76,27 @@ struct NodeRun: Sendable {
         }
     }
 
-    private func live(_ stop: StopSwitch, _ reload: ReloadSwitch) async throws {
+    private func serve(_ stop: StopSignal, _ reload: ReloadSignal) async throws {
         // A signal must cancel both the start, which may still be looking for seeds, and the services.
         let starting = Task { try await Node.start(configuration, kinds: kinds) }
-        stop.onPress { starting.cancel() }
+        stop.onReceive { starting.cancel() }
         let node: Node
         do {
             node = try await starting.value
-        } catch  where stop.isPressed {
+        } catch  where stop.isReceived {
             return
         }
-        stop.onPress {
-            ProcessTraps.end(bySignal: SIGTERM, after: Self.stopMax, orAfter: Self.stillStopMax) { !node.isAlive }
+        stop.onReceive {
+            ProcessTraps.end(bySignal: SIGTERM, after: Self.stopMax, orAfter: Self.blockedStopMax) { !node.isAlive }
         }
-        reload.onPress { node.reloadCertificates() }
+        reload.onReceive { node.reloadCertificates() }
         let telemetry = Self.bootstrapTelemetry()
         let gateway = entrance.map { entrance in
             var entrance = entrance
             entrance.configuration.telemetry = telemetry
             return Gateway(node: node, entrance: entrance)
         }
-        if let gateway { reload.onPress { gateway.reloadTokens() } }
+        if let gateway { reload.onReceive { gateway.reloadTokens() } }
         var services: [ServiceGroupConfiguration.ServiceConfiguration] = [
             .init(service: node, successTerminationBehavior: .gracefullyShutdownGroup),
             .init(
@@ -108,11 +108,11 @@ struct NodeRun: Sendable {
             services.append(.init(service: gateway, failureTerminationBehavior: .gracefullyShutdownGroup))
         }
         // Added last, so that it ends first. If the gateway takes long to end, the shards are handed over all the same.
-        let companions = Companions(node: node, services: self.services, logger: logger)
-        services.append(.init(service: companions, failureTerminationBehavior: .gracefullyShutdownGroup))
-        stop.onPress { companions.handOverInTime() }
+        let application = ApplicationServices(node: node, services: self.services, logger: logger)
+        services.append(.init(service: application, failureTerminationBehavior: .gracefullyShutdownGroup))
+        stop.onReceive { application.handOverInTime() }
         let group = ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: .silent))
-        stop.onPress { Task { await group.triggerGracefulShutdown() } }
+        stop.onReceive { Task { await group.triggerGracefulShutdown() } }
         try await group.run()
     }
 
@@ -138,7 +138,7 @@ struct NodeRun: Sendable {
                     try await node.waitUntilServing()
                     let http = await gateway?.waitUntilListening()
                     // If the gateway has no address, it has failed, and its error ends the node.
-                    if gateway == nil || http != nil { say(http) }
+                    if gateway == nil || http != nil { announceReady(http) }
                 }
             } catch is CancellationError {}
         }
@@ -170,7 +170,7 @@ struct NodeRun: Sendable {
             return map.kinds.first { $0.name == kind }?.shards ?? NodeRun.shardsByDefault
         }
 
-        private func say(_ http: String?) {
+        private func announceReady(_ http: String?) {
             var metadata: Logger.Metadata = ["node.id": "\(node.id)", "address": "\(node.address)"]
             if node.advertisedAddress != node.address { metadata["advertised"] = "\(node.advertisedAddress)" }
             if let http { metadata["http"] = "\(http)" }
@@ -183,7 +183,7 @@ struct NodeRun: Sendable {
             } else {
                 StandardOutput.line("ready")
             }
-            StandardOutput.flushAside()
+            StandardOutput.flushInBackground()
         }
 
         private struct Ready: Encodable {
@@ -199,7 +199,7 @@ struct NodeRun: Sendable {
 }
 
 /// The application's services. They start when the node serves, and end before it hands over its shards.
-struct Companions: Service {
+struct ApplicationServices: Service {
     let node: Node
     let services: @Sendable (Node) async throws -> [any Service]
     let logger: Logger

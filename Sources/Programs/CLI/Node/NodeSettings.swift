@@ -4,11 +4,11 @@ import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import Logging
 
-/// How `holdfast node` runs: what `SettingSources` has found. `Setting.all` says what each is; nil: nobody has said
-/// anything.
+/// The settings of `holdfast node`, described by `Setting.all`. Nil means not set.
 struct NodeSettings {
     var data, listen, advertise, http, httpTokens, tlsCA, tlsCertificate, tlsKey, name: String?
     var insecure, found: Bool?
@@ -40,6 +40,16 @@ struct NodeSettings {
                 throw .usage("\(setting.key) is \(number); it must be from \(range.lowerBound) to \(range.upperBound)")
             }
         }
+        try checkHTTP()
+        let raft = parts.node.engine.raft
+        if heartbeatIntervalMilliseconds != nil, raft.heartbeatInterval * 2 > raft.electionTimeout {
+            throw .usage(
+                "heartbeat-interval-milliseconds must be at most half of election-timeout-milliseconds, or every pause is an election"
+            )
+        }
+    }
+
+    private func checkHTTP() throws(CommandFailure) {
         let isSecured = try tls() != nil && httpTokens != nil
         if let http, !(insecure ?? false), !isSecured, !Self.isLoopback(http) {
             throw .usage(
@@ -59,12 +69,6 @@ struct NodeSettings {
                     "http-origins has “\(origin)”; a site is named as its pages' browsers do, without a path: https://shop.example"
                 )
             }
-        }
-        let raft = parts.node.engine.raft
-        if heartbeatIntervalMilliseconds != nil, raft.heartbeatInterval * 2 > raft.electionTimeout {
-            throw .usage(
-                "heartbeat-interval-milliseconds must be at most half of election-timeout-milliseconds, or every pause is an election"
-            )
         }
     }
 
@@ -113,17 +117,17 @@ struct SettingSources {
     /// The configuration file.
     var file: String?
 
-    /// - Throws: for a file that cannot be used, and values of the wrong form, each with where it stands.
+    /// - Throws: for a file that cannot be used, and values of the wrong form, naming the source.
     func resolve() throws(CommandFailure) -> ResolvedSettings {
         let entries = try file.map { file throws(CommandFailure) in try ConfigurationFile(path: file).values() } ?? [:]
-        var resolved = ResolvedSettings(settings: NodeSettings(), strayVariables: strayVariables)
+        var resolved = ResolvedSettings(settings: NodeSettings(), unknownVariables: unknownVariables)
         for setting in Setting.all {
             let value: any Sendable
             let source: String
             var place: String?
             if let option = options[setting.key] {
                 (value, source) = (option, "--" + setting.option)
-            } else if let text = environment[setting.variable], !text.isEmpty {  // Without a value it says nothing.
+            } else if let text = environment.nonEmpty(setting.variable) {
                 guard let read = setting.form.value(of: text) else {
                     throw .usage("\(setting.variable) must be \(setting.form)")
                 }
@@ -143,9 +147,8 @@ struct SettingSources {
         return resolved
     }
 
-    /// Variables that look like settings and are none, with what may have been meant. Others with our prefix belong to
-    /// scripts.
-    private var strayVariables: [(variable: String, nearest: String)] {
+    /// Variables that look like misspelt settings. Others with our prefix belong to scripts.
+    private var unknownVariables: [(variable: String, nearest: String)] {
         let prefix = Setting.variablePrefix
         let known = Setting.variables.sorted()
         let names = known.map { String($0.dropFirst(prefix.count)) }
@@ -162,7 +165,7 @@ struct ResolvedSettings {
     var settings: NodeSettings
     /// By key.
     var sources: [String: String] = [:]
-    var strayVariables: [(variable: String, nearest: String)]
+    var unknownVariables: [(variable: String, nearest: String)]
 
     /// Prints what `--print-config` shows.
     func print(isJSON: Bool) {

@@ -4,18 +4,18 @@ import HoldfastEngine
 import HoldfastGateway
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import Logging
 
-/// One setting of a node: its key in a configuration file, what it sets, and what is said of it. Its option, its
-/// variable, the checks, `--help` and the page of settings follow.
+/// One setting of a node. Its option, its variable, the checks, `--help` and the reference page are derived from it.
 struct Setting: Sendable {
     let key: String
     let form: Form
     /// How help names the value; empty for a flag.
     let valueName: String
     let about: String
-    /// What is so where nobody says anything; nil: nothing.
+    /// The default value, if there is one.
     let usual: String?
     let text: @Sendable (NodeSettings) -> String?
     /// Takes a value of the setting's form.
@@ -149,7 +149,7 @@ extension Setting {
 
     static let variablePrefix = "HOLDFAST_"
 
-    /// Variables that are no settings, and what they are for.
+    /// Variables other than settings, with their descriptions.
     static let otherVariables = [
         ("HOLDFAST_CONFIG", "The configuration file of a node where --config is not given."),
         ("HOLDFAST_CONNECT", "The nodes that commands talk to where --connect is not given."),
@@ -157,7 +157,7 @@ extension Setting {
         ("NO_COLOR", "Set to anything, it keeps colour out of tables."),
     ]
 
-    /// All that begin as ours do.
+    /// All variables with our prefix.
     static let variables = (all.map(\.variable) + otherVariables.map(\.0)).filter { $0.hasPrefix(variablePrefix) }
 
     /// The variable of a key: `HOLDFAST_LOG_LEVEL`.
@@ -165,7 +165,7 @@ extension Setting {
 
     var variable: String { Self.variable(key) }
 
-    /// Without its dashes. A list's is given once for each item, and says so: `--seed`.
+    /// Without its dashes. Singular for a list, as it is repeated for each item: `--seed`.
     var option: String { form == .list ? String(key.dropLast()) : key }
 }
 

@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastProcesses
 import Logging
 import Synchronization
 
@@ -121,25 +122,9 @@ final class LogOutput: @unchecked Sendable {
             }
             (waiting, lost, isWriting) = ([], 0, true)
             condition.unlock()
-            write(bytes)
+            // Errors are ignored: a node must run without its log.
+            _ = writeAll(bytes, to: file)
         }
     }
 
-    /// Blocks while the reader does not read. Drops what cannot be written: a node must run without its log.
-    private func write(_ bytes: [UInt8]) {
-        var written = 0
-        while written < bytes.count {
-            let count = bytes.withUnsafeBytes {
-                Foundation.write(file, $0.baseAddress! + written, bytes.count - written)
-            }  // Not empty.
-            if count < 0, errno == EINTR { continue }
-            if count < 0, errno == EAGAIN {
-                var wanted = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
-                _ = poll(&wanted, 1, -1)
-                continue
-            }
-            guard count > 0 else { return }
-            written += count
-        }
-    }
 }

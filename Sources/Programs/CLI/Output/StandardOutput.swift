@@ -9,11 +9,32 @@ package struct OutputOptions: ParsableArguments {
     package var json = false
 
     package init() {}
+
+    /// Prints a result: `value` with `--json`, otherwise the lines of `text`.
+    package func show(_ value: some Encodable, text: String...) {
+        guard !json else { return StandardOutput.json(value) }
+        for line in text { StandardOutput.line(line) }
+    }
+
+    /// Prints a list: one item a line with `--json`, otherwise the table.
+    func show(_ items: [some Encodable], table: TextTable) {
+        guard json else { return table.print() }
+        for item in items { StandardOutput.json(item) }
+    }
+
+    /// Shows a progress bar while `body` runs.
+    func withProgress<Value>(
+        _ label: String, _ unit: ProgressBar.Unit = .count("entries"), _ body: (ProgressBar) throws -> Value
+    ) rethrows -> Value {
+        let bar = ProgressBar(label, unit, isQuiet: json)
+        defer { bar.end() }
+        return try body(bar)
+    }
 }
 
 /// Standard output, by whole lines. Buffered: call `flush` before a wait and at the end.
 package enum StandardOutput {
-    fileprivate static let buffer = Mutex<[UInt8]>([])
+    private static let buffer = Mutex<[UInt8]>([])
     private static let bufferBytesMax = 64 << 10
 
     /// - Parameter isOwn: the text is this program's own and may have colours. Otherwise, control characters are
@@ -41,91 +62,84 @@ package enum StandardOutput {
     /// If output cannot be written, a command that has changed something keeps its exit code. One that only shows
     /// something ends here: with 0 if the reader has ended, as with `head`, else with 74.
     static func flush() {
-        let bytes = buffer.withLock { buffer in
-            defer { buffer.removeAll(keepingCapacity: true) }
-            return buffer
-        }
-        guard !bytes.isEmpty, !isLost.withLock({ $0 }), !write(bytes, to: STDOUT_FILENO) else { return }
+        let bytes = takeBuffer()
+        guard !bytes.isEmpty, !isLost.withLock({ $0 }), !writeAll(bytes, to: STDOUT_FILENO) else { return }
         let reason = errno
         isLost.withLock { $0 = true }
         if reason != EPIPE {
-            StandardError.line("Error: standard output cannot be written: \(String(cString: strerror(reason)))")
+            StandardError.line("Error: standard output cannot be written: \(errorText(reason))")
         }
-        guard isEverything.withLock({ $0 }) else { return }
+        guard isOnlyResult.withLock({ $0 }) else { return }
         (reason == EPIPE ? CommandExit.done : .journal).exit()
     }
 
+    /// Like `flush`, for a program that keeps running, even if nobody reads its output. Returns at once.
+    static func flushInBackground() {
+        let bytes = takeBuffer()
+        Thread.detachNewThread { _ = writeAll(bytes, to: STDOUT_FILENO) }
+    }
+
+    private static func takeBuffer() -> [UInt8] { buffer.withLock { exchange(&$0, with: []) } }
+
     /// Whether writing has failed.
     private static let isLost = Mutex(false)
-    private static let isEverything = Mutex(false)
+    private static let isOnlyResult = Mutex(false)
 
     /// Stores whether the command only shows something.
     static func expect(_ command: some ParsableCommand) {
         let isShowing = command is any ShowingCommand
-        isEverything.withLock { $0 = isShowing }
+        isOnlyResult.withLock { $0 = isShowing }
     }
 }
 
-/// A command that only shows something.
+/// A command whose output is its only result, so that it fails if that cannot be written.
 protocol ShowingCommand: ParsableCommand {}
 
-extension ClusterMembers: ShowingCommand {}
-extension ClusterShards: ShowingCommand {}
-extension ClusterStatusCommand: ShowingCommand {}
-extension CounterGet: ShowingCommand {}
-extension EntityGet: ShowingCommand {}
-extension EventsFollow: ShowingCommand {}
-extension EventsList: ShowingCommand {}
-extension JournalEvents: ShowingCommand {}
-extension JournalStatus: ShowingCommand {}
 extension ManualCommand: ShowingCommand {}
-extension TokenList: ShowingCommand {}
-
-extension StandardOutput {
-    /// Like `flush`, for a program that keeps running, even if nobody reads its output. Returns at once.
-    static func flushAside() {
-        let bytes = buffer.withLock { buffer in
-            defer { buffer.removeAll(keepingCapacity: true) }
-            return buffer
-        }
-        Thread.detachNewThread { _ = write(bytes, to: STDOUT_FILENO) }
-    }
-}
 
 /// Standard error. Unbuffered; a node writes on a thread of its own.
 package enum StandardError {
-    private static let isAside = Mutex(false)
+    private static let isInBackground = Mutex(false)
 
     /// From now on, output does not wait for its reader.
-    static func writeAside() { isAside.withLock { $0 = true } }
+    static func writeInBackground() { isInBackground.withLock { $0 = true } }
 
     package static func line(_ text: String) {
         let text = isTerminal ? Printable.text(text, keepsLines: true) : text
-        guard isAside.withLock({ $0 }) else { return write(text + "\n") }
+        guard isInBackground.withLock({ $0 }) else { return write(text + "\n") }
         LogOutput.standardError.line(text)
     }
 
     /// Waits a moment until everything is written, before the process exits.
     static func finish() {
-        if isAside.withLock({ $0 }) { LogOutput.standardError.flush() }
+        if isInBackground.withLock({ $0 }) { LogOutput.standardError.flush() }
     }
 
     /// Writes without escaping, for drawing on the terminal.
-    static func write(_ text: String) { _ = HoldfastCLI.write(Array(text.utf8), to: STDERR_FILENO) }
+    static func write(_ text: String) { _ = writeAll(Array(text.utf8), to: STDERR_FILENO) }
 
     static var isTerminal: Bool { isatty(STDERR_FILENO) == 1 }
 }
 
-/// Whether all of `bytes` were written; otherwise `errno` has the reason.
-private func write(_ bytes: [UInt8], to file: Int32) -> Bool {
-    var written = 0
-    while written < bytes.count {
-        let count = bytes.withUnsafeBytes {
-            Foundation.write(file, $0.baseAddress! + written, bytes.count - written)
-        }
-        if count < 0, errno == EINTR { continue }
-        guard count > 0 else { return false }
-        written += count
+/// The output of commands that report steps as they happen: lines for people, or one JSON object a step.
+package struct StepOutput: Sendable {
+    private let isJSON: Bool
+
+    package init(isJSON: Bool) { self.isJSON = isJSON }
+
+    package func heading(_ text: String, isFirst: Bool = false) {
+        guard !isJSON else { return }
+        StandardOutput.line("\(isFirst ? "" : "\n")── \(text) ──")
+        StandardOutput.flush()
     }
-    return true
+
+    package func show(_ line: String, _ report: some Encodable) {
+        if isJSON { StandardOutput.json(report) } else { StandardOutput.line(line) }
+        StandardOutput.flush()
+    }
+}
+
+/// `1 entry`, `2 entries`.
+func counted(_ count: some BinaryInteger, _ singular: String, _ plural: String) -> String {
+    "\(count) \(count == 1 ? singular : plural)"
 }

@@ -119,7 +119,7 @@ final class ProgressBar: Sendable {
         let bar = String(repeating: "#", count: filled) + String(repeating: "·", count: cells - filled)
         var line =
             "\(label)  [\(bar)]  \(Int(share * 100)) %  \(text(done, unit)) of \(text(total, unit)) \(name(unit))"
-        let seconds = Double(time.components.seconds) + Double(time.components.attoseconds) / 1e18
+        let seconds = time / .seconds(1)
         // An estimate from the first moments would be wrong.
         if seconds > 1, share > 0.01, share < 1 {
             let left = seconds / share - seconds

@@ -84,7 +84,7 @@ struct LineEditor {
         guard let historyFile, !added.isEmpty, let target = try? DurableFile.resolved(historyFile) else { return }
         try? FileLock.holding(DurableFile.parent(of: target)) { () throws(CommandFailure) in
             let lines = (Self.lines(of: target) + added).suffix(Self.historyMax)
-            try DurableFile.replace(Array((lines.joined(separator: "\n") + "\n").utf8), at: target, mode: 0o600)
+            try AtomicFile.replace(Array((lines.joined(separator: "\n") + "\n").utf8), at: target, mode: 0o600)
         }
     }
 }
@@ -131,7 +131,7 @@ struct EditedLine {
         case complete
     }
 
-    enum Outcome: Hashable {
+    enum Result: Hashable {
         /// Still being typed.
         case editing
         case line(String)
@@ -146,8 +146,8 @@ struct EditedLine {
     /// 0…`characters.count`: the next character is inserted before this one.
     private(set) var cursor = 0
     private let history: [String]
-    /// The shown line's place in the history; `history.count` for the new line.
-    private var place: Int
+    /// The shown line's index in the history; `history.count` for the new line.
+    private var historyIndex: Int
     private var typed = ""
     /// Completions of the first word.
     private let words: [String]
@@ -155,12 +155,12 @@ struct EditedLine {
     init(history: [String], words: [String]) {
         self.history = history
         self.words = words
-        place = history.count
+        historyIndex = history.count
     }
 
     var text: String { String(characters) }
 
-    mutating func take(_ key: Key) -> Outcome {
+    mutating func take(_ key: Key) -> Result {
         switch key {
         case .character(let character):
             characters.insert(character, at: cursor)
@@ -174,8 +174,8 @@ struct EditedLine {
         case .right: cursor = min(characters.count, cursor + 1)
         case .home: cursor = 0
         case .end: cursor = characters.count
-        case .up: recall(place - 1)
-        case .down: recall(place + 1)
+        case .up: recall(historyIndex - 1)
+        case .down: recall(historyIndex + 1)
         case .cancel: return .cancelled
         case .endOfInput:
             if characters.isEmpty { return .end }
@@ -198,9 +198,9 @@ struct EditedLine {
     }
 
     private mutating func recall(_ wanted: Int) {
-        guard (0...history.count).contains(wanted), wanted != place else { return }
-        if place == history.count { typed = text }
-        place = wanted
+        guard (0...history.count).contains(wanted), wanted != historyIndex else { return }
+        if historyIndex == history.count { typed = text }
+        historyIndex = wanted
         show(wanted == history.count ? typed : history[wanted])
     }
 
@@ -230,22 +230,22 @@ extension String {
 
 /// Converts a terminal's bytes to keys: UTF-8, control characters, and the escape sequences of common keys.
 struct KeyReader {
-    private var pending: [UInt8] = []
+    private var bytes: [UInt8] = []
 
     /// The key that ends with this byte; nil if it is incomplete or unknown.
     mutating func take(_ byte: UInt8) -> EditedLine.Key? {
-        pending.append(byte)
-        if pending[0] == 0x1B { return escape() }
-        if byte < 0x20 || byte == 0x7F, pending.count == 1 {
-            pending = []
+        bytes.append(byte)
+        if bytes[0] == 0x1B { return escape() }
+        if byte < 0x20 || byte == 0x7F, bytes.count == 1 {
+            bytes = []
             return Self.control(byte)
         }
-        if let text = String(validating: pending, as: UTF8.self), let character = text.first {
-            pending = []
+        if let text = String(validating: bytes, as: UTF8.self), let character = text.first {
+            bytes = []
             return .character(character)
         }
         // No UTF-8 character is longer.
-        if pending.count >= 4 { pending = [] }
+        if bytes.count >= 4 { bytes = [] }
         return nil
     }
 
@@ -272,17 +272,17 @@ struct KeyReader {
 
     /// `ESC [ … letter` or `ESC O letter`. Unknown sequences are skipped.
     private mutating func escape() -> EditedLine.Key? {
-        guard pending.count >= 2 else { return nil }
-        guard pending[1] == UInt8(ascii: "[") || pending[1] == UInt8(ascii: "O") else {
-            pending = []
+        guard bytes.count >= 2 else { return nil }
+        guard bytes[1] == UInt8(ascii: "[") || bytes[1] == UInt8(ascii: "O") else {
+            bytes = []
             return nil
         }
-        guard pending.count >= 3, let last = pending.last, last >= 0x40, last <= 0x7E else {
-            if pending.count > 16 { pending = [] }
+        guard bytes.count >= 3, let last = bytes.last, last >= 0x40, last <= 0x7E else {
+            if bytes.count > 16 { bytes = [] }
             return nil
         }
-        let sequence = String(decoding: pending.dropFirst(2), as: UTF8.self)
-        pending = []
+        let sequence = String(decoding: bytes.dropFirst(2), as: UTF8.self)
+        bytes = []
         switch sequence {
         case "A": return .up
         case "B": return .down

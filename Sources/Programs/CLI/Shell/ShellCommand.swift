@@ -1,11 +1,11 @@
 import ArgumentParser
 import Foundation
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProtocol
 
 struct ShellCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -22,8 +22,8 @@ struct ShellCommand: AsyncParsableCommand {
     func run() async throws {
         let isInteractive = isatty(STDIN_FILENO) == 1
         let failure = try await cluster.withCluster { cluster in
-            let session = ShellSession(cluster: cluster, timeout: self.cluster.limit, output: output)
-            return isInteractive ? await interact(session) : try await obey(session)
+            let interpreter = ShellInterpreter(cluster: cluster, timeout: self.cluster.limit, output: output)
+            return isInteractive ? await interact(interpreter) : try await runScript(interpreter)
         }
         if let failure { throw failure }
     }
@@ -40,20 +40,20 @@ struct ShellCommand: AsyncParsableCommand {
         return environment["HOME"].map { $0 + "/.holdfast_history" }
     }
 
-    private func interact(_ session: ShellSession) async -> CommandFailure? {
+    private func interact(_ interpreter: ShellInterpreter) async -> CommandFailure? {
         var editor = LineEditor(
-            prompt: "\(Program.current.name)> ", words: ShellSession.verbs,
+            prompt: "\(Program.current.name)> ", words: ShellInterpreter.verbs,
             historyFile: Self.historyFile(ProcessInfo.processInfo.environment))
         StandardError.line("Connected. `help` lists what this prompt knows, `quit` or Ctrl-D ends it.")
         while case let input = editor.read(), input != .end {
             guard case .line(let line) = input else { continue }
             do {
-                guard try await session.run(line) else { break }
+                guard try await interpreter.run(line) else { break }
             } catch {
                 StandardOutput.flush()
-                let failure = session.failure(error)
+                let failure = CommandFailure.describing(error)
                 StandardError.line("Error: \(Program.current.naming(failure.message))")
-                if let requestID = failure.requestID, failure.exit == .outcomeUnknown {
+                if let requestID = failure.requestID, failure.kind == .outcomeUnknown {
                     StandardError.line("Its request id: \(requestID)")
                 }
             }
@@ -64,17 +64,17 @@ struct ShellCommand: AsyncParsableCommand {
     }
 
     /// Runs all lines, and reports each error at once.
-    private func obey(_ session: ShellSession) async throws -> CommandFailure? {
+    private func runScript(_ interpreter: ShellInterpreter) async throws -> CommandFailure? {
         var lines = try LineSource(path: nil)
         var last: CommandFailure?
         while let line = try lines.next() {
             do {
-                guard try await session.run(try Self.text(of: line)) else { break }
+                guard try await interpreter.run(try Self.text(of: line)) else { break }
             } catch {
-                let failure = session.failure(error)
+                let failure = CommandFailure.describing(error)
                 if let former = last { StandardError.line("Error: \(former.message)") }
                 last = CommandFailure(
-                    failure.exit, failure.code, "line \(lines.number): \(failure.message)", requestID: failure.requestID
+                    failure.kind, failure.code, "line \(lines.number): \(failure.message)", requestID: failure.requestID
                 )
             }
             StandardOutput.flush()
@@ -84,7 +84,7 @@ struct ShellCommand: AsyncParsableCommand {
 }
 
 /// Runs the lines of a shell.
-struct ShellSession {
+struct ShellInterpreter {
     let cluster: Cluster
     let timeout: Duration
     let output: OutputOptions
@@ -117,7 +117,7 @@ struct ShellSession {
 
     private static let eventsMax = 20
 
-    /// False if the line ends the session.
+    /// False if the line ends the shell.
     func run(_ line: String) async throws -> Bool {
         let words = try Self.words(line)
         guard let verb = words.first else { return true }
@@ -129,7 +129,7 @@ struct ShellSession {
         case "get" where Self.hasCounters:
             try require(1...1, "get ID")
             let balance = try await counter(arguments[0]).ask(Counter.Balance())
-            output.json ? StandardOutput.json(["balance": balance]) : StandardOutput.line("\(balance)")
+            output.show(["balance": balance], text: "\(balance)")
         case "increment" where Self.hasCounters:
             try require(1...2, "increment ID [BY]")
             try await increment(arguments[0], by: arguments.count > 1 ? arguments[1] : "1")
@@ -164,10 +164,6 @@ struct ShellSession {
         return true
     }
 
-    func failure(_ error: any Error) -> CommandFailure {
-        Invocation.failure(from: error) ?? CommandFailure(.unavailable, "failed", "\(error)")
-    }
-
     private func entity(_ arguments: [String]) throws -> RawEntity {
         try RawEntity(cluster, arguments[0], arguments[1], timeout: timeout)
     }
@@ -186,14 +182,14 @@ struct ShellSession {
         let requestID = UniqueID.random().description
         do {
             let receipt = try await counter(id).send(Counter.Increment(by: amount), requestID: requestID)
-            output.json ? StandardOutput.json(["balance": receipt.reply]) : StandardOutput.line("\(receipt.reply)")
+            output.show(["balance": receipt.reply], text: "\(receipt.reply)")
         } catch let error as CommandError<Counter.Overflow> {
             throw CommandFailure(error, requestID: requestID)
         }
     }
 
     private func events(of id: String, kind: String) async throws {
-        var reading = EventReading(kind: kind, id: id, after: 0)
+        var reading = EventReader(kind: kind, id: id, after: 0)
         var last: [EntityEvent] = []
         while true {
             let (events, isLast) = try await reading.next(of: cluster, timeout: timeout)
@@ -209,10 +205,7 @@ struct ShellSession {
         switch what {
         case "members": overview.memberTable.print()
         case "shards": overview.shardTable.print()
-        default:
-            for line in overview.summary { StandardOutput.line(line) }
-            StandardOutput.line("")
-            overview.memberTable.print()
+        default: overview.print()
         }
     }
 

@@ -1,12 +1,12 @@
 import HoldfastDirectory
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 
 /// The state that a cluster reports.
-struct ClusterReading {
+struct ClusterChecks {
     /// The coordinator's answer, or why there is none.
     var status: Result<ClusterStatus, Failure>
     var kinds: [KindDocument] = []
@@ -15,12 +15,12 @@ struct ClusterReading {
     var heldTimers: HeldTimers?
     var pausedEffects: [String] = []
 
-    static func take(_ cluster: Cluster, timeout: Duration) async -> ClusterReading {
+    static func take(_ cluster: Cluster, timeout: Duration) async -> ClusterChecks {
         let status: ClusterStatus
         do throws(Failure) { status = try await cluster.status(timeout: timeout) } catch {
-            return ClusterReading(status: .failure(error))
+            return ClusterChecks(status: .failure(error))
         }
-        var reading = ClusterReading(status: .success(status))
+        var reading = ClusterChecks(status: .success(status))
         reading.kinds = (try? await KindDocument.all(of: cluster, own: [:], timeout: timeout)) ?? []
         // Without an owner, the questions below would wait for a time-out.
         if status.shards.allSatisfy({ $0.owner != nil }) {
@@ -60,7 +60,7 @@ struct ClusterReading {
                 "Start what has stopped; its log says why it did. Replace what is lost for good: `holdfast cluster remove`, then a new node."
             )
         }
-        let all = "\(members.count) \(members.count == 1 ? "node is" : "nodes are") in the cluster and up"
+        let all = "\(counted(members.count, "node is", "nodes are")) in the cluster and up"
         switch members.count {
         case 1: return .well(.members, all, "What is on it is nowhere else: with three nodes, any one may be lost.")
         case 2:
@@ -96,7 +96,7 @@ struct ClusterReading {
         guard thin.isEmpty else {
             return .well(
                 .shards,
-                "every shard has an owner; \(thin.count) \(thin.count == 1 ? "has a replica" : "have replicas") on nodes that cannot be reached",
+                "every shard has an owner; \(counted(thin.count, "has a replica", "have replicas")) on nodes that cannot be reached",
                 "Stop no other node until those are back or replaced.")
         }
         guard status.isSettled else {

@@ -3,7 +3,6 @@ import HoldfastEntities
 import HoldfastNode
 import Testing
 
-@testable import HoldfastCLI
 @testable import HoldfastOperations
 
 /// What `journal verify --connect` reports if replicas have equal logs but different states.
@@ -57,7 +56,7 @@ struct ClusterVerificationTests {
         let report = try await verify(one)
         #expect(report.problems.isEmpty && report.unchecked.isEmpty && !report.sound, "\(report)")
         #expect(report.differing == ["basket/a", "basket/b"])
-        let failure = #expect(throws: CommandFailure.self) { try report.check() }
+        let failure = #expect(throws: OperationFailure.self) { try report.check() }
         #expect(failure.map { "\($0)".contains("entity remake") } ?? false, "\(String(describing: failure))")
 
         await three.stop()

@@ -1,8 +1,8 @@
 /// Runs at most two tests at a time: a cluster test mostly waits, so that a single one would not use the machine.
 ///
 /// First come, first served.
-actor Places {
-    static let shared = Places(2)
+actor TestSlots {
+    static let shared = TestSlots(2)
 
     private let count: Int
     private var taken = 0
@@ -10,9 +10,9 @@ actor Places {
 
     init(_ count: Int) { self.count = count }
 
-    /// Waits for a free place.
+    /// Waits for a free slot.
     /// - Parameter isAlone: for tests that measure time: no other test runs meanwhile.
-    /// - Returns: the places to return afterwards.
+    /// - Returns: the slots to return afterwards.
     func take(isAlone: Bool) async -> Int {
         let width = isAlone ? count : 1
         if waiting.isEmpty, taken + width <= count {

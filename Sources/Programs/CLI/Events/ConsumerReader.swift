@@ -3,7 +3,7 @@ import HoldfastNode
 import Synchronization
 
 /// Reads a kind's events as a consumer, alone or with the other readers of a shared name.
-struct ConsumerReading {
+struct ConsumerReader {
     let name: String
     let kind: String
     let types: [String]
@@ -16,20 +16,12 @@ struct ConsumerReading {
     let start: FeedStart
     let progress: ConsumerProgress
 
-    private var membership: ConsumerMembership?
-    private var presence: ConsumerPresence?
-    private var lease: ConsumerLease?
-    private var batches: FeedBatches?
+    var membership: ConsumerMembership?
+    var presence: ConsumerPresence?
+    var lease: ConsumerLease?
+    var batches: FeedBatches?
     /// The position after the last event that was passed on.
-    private var position: FeedPosition?
-
-    init(
-        _ name: String, kind: String, types: [String], isShared: Bool, limit: Int, from start: FeedStart,
-        _ cluster: Cluster, timeout: Duration, _ progress: ConsumerProgress
-    ) {
-        (self.name, self.kind, self.types, self.isShared, self.limit) = (name, kind, types, isShared, limit)
-        (self.start, self.cluster, self.timeout, self.progress) = (start, cluster, timeout, progress)
-    }
+    var position: FeedPosition?
 
     /// The next batch; nil while other readers have all shards.
     mutating func next() async throws -> FeedBatch? {
@@ -54,8 +46,8 @@ struct ConsumerReading {
                 resting: membership?.resting ?? [])
         }
         do { return try await batches?.next() } catch let error as FeedError {
-            let hold: (any ConsumerHold)? = membership ?? lease
-            throw hold?.explaining(error) ?? error
+            let consumer: (any ConsumerHold)? = membership ?? lease
+            throw consumer?.explaining(error) ?? error
         }
     }
 
@@ -81,7 +73,7 @@ struct ConsumerReading {
 /// again.
 final class ConsumerProgress: Sendable {
     private struct State {
-        var hold: (any ConsumerHold)?
+        var consumer: (any ConsumerHold)?
         var done: FeedPosition?
         var acknowledged: FeedPosition?
         var next = ContinuousClock.now
@@ -90,8 +82,8 @@ final class ConsumerProgress: Sendable {
     private let state = Mutex(State())
     private static let interval = Duration.seconds(1)
 
-    func begin(_ hold: any ConsumerHold, at position: FeedPosition?) {
-        state.withLock { ($0.hold, $0.done, $0.acknowledged) = (hold, position, position) }
+    func begin(_ consumer: any ConsumerHold, at position: FeedPosition?) {
+        state.withLock { ($0.consumer, $0.done, $0.acknowledged) = (consumer, position, position) }
     }
 
     func done(through position: FeedPosition) { state.withLock { $0.done = position } }
@@ -102,23 +94,23 @@ final class ConsumerProgress: Sendable {
 
     /// Acknowledges everything that is processed.
     func acknowledge() async throws {
-        let (hold, done) = state.withLock { ($0.hold, $0.done == $0.acknowledged ? nil : $0.done) }
-        guard let hold, let done else { return }
+        let (consumer, done) = state.withLock { ($0.consumer, $0.done == $0.acknowledged ? nil : $0.done) }
+        guard let consumer, let done else { return }
         state.withLock { $0.next = .now + Self.interval }
-        try await hold.acknowledge(done)
+        try await consumer.acknowledge(done)
         state.withLock { $0.acknowledged = done }
     }
 
     /// Does the same and gives up this reader's shards.
     func end() async throws {
         try await acknowledge()
-        try await (state.withLock { $0.hold } as? ConsumerMembership)?.leave()
+        try await (state.withLock { $0.consumer } as? ConsumerMembership)?.leave()
     }
 }
 
 /// The program that reads standard output through a pipe, or through a socket, as Node.js starts programs.
 enum OutputReader {
-    enum Standing {
+    enum State {
         /// It has read everything that was written.
         case hasTaken
         case isBusy
@@ -133,7 +125,7 @@ enum OutputReader {
 
     static var isProgram: Bool { type == S_IFIFO || type == S_IFSOCK }
 
-    static var standing: Standing {
+    static var state: State {
         var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
         if poll(&output, 1, 0) > 0 { return .isGone }
         #if os(Linux)
@@ -147,17 +139,17 @@ enum OutputReader {
     }
 
     /// Waits until the program has read everything that was written, or `isWanted` returns false.
-    static func wait(while isWanted: () -> Bool) async -> Standing {
+    static func wait(while isWanted: () -> Bool) async -> State {
         let begun = ContinuousClock.now
         // A fast program reads again sooner than a sleep would end.
         for _ in 0..<200 {
-            let standing = standing
-            guard standing == .isBusy else { return standing }
+            let state = state
+            guard state == .isBusy else { return state }
             sched_yield()
         }
         while isWanted() {
-            let standing = standing
-            guard standing == .isBusy else { return standing }
+            let state = state
+            guard state == .isBusy else { return state }
             let pause = min(max((ContinuousClock.now - begun) / 16, .microseconds(100)), .milliseconds(50))
             try? await Task.sleep(for: pause)
         }

@@ -1,8 +1,9 @@
 import Foundation
 import HoldfastJournal
+import HoldfastProcesses
 
 /// The state of a node's folder, which is not changed.
-struct FolderReading {
+struct FolderChecks {
     enum Presence { case missing, unreadable, notAFolder, there }
 
     var path: String
@@ -23,8 +24,8 @@ struct FolderReading {
 
     // MARK: Reading
 
-    static func take(_ path: String) -> FolderReading {
-        var reading = FolderReading(path: path)
+    static func take(_ path: String) -> FolderChecks {
+        var reading = FolderChecks(path: path)
         var isFolder: ObjCBool = false
         if access(path, F_OK) != 0 {
             reading.presence = errno == EACCES ? .unreadable : .missing
@@ -61,17 +62,33 @@ struct FolderReading {
         return url.path
     }
 
-    private static let measureSeconds = 0.25
+    private static let pagesMax = 4_096
+    private static let measureTime = Duration.milliseconds(250)
 
     /// Writes and flushes pages of a test file; nil if that fails.
     private static func measure(_ folder: String) -> Double? {
-        let path = folder + "/" + Leftovers.name(for: "doctor")
-        Leftovers.add(path)
+        let path = folder + "/" + Drafts.name(for: "doctor")
+        Drafts.add(path)
         defer {
             unlink(path)
-            Leftovers.remove(path)
+            Drafts.remove(path)
         }
-        return try? FlushLoop(path: path).run(for: measureSeconds).p50
+        let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        guard file >= 0 else { return nil }
+        defer { close(file) }
+        let page = [UInt8](repeating: 0x5A, count: 4_096)
+        var times: [Duration] = []
+        let end = ContinuousClock.now + measureTime
+        repeat {
+            let start = ContinuousClock.now
+            #if canImport(Darwin)
+                guard writeAll(page, to: file), fcntl(file, F_FULLFSYNC) == 0 else { return nil }
+            #else
+                guard writeAll(page, to: file), fdatasync(file) == 0 else { return nil }
+            #endif
+            times.append(.now - start)
+        } while .now < end && times.count < pagesMax
+        return (times.sorted()[times.count / 2] / .microseconds(1)).rounded() / 1_000
     }
 
     // MARK: Findings

@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastCLI
 
 /// An application's services, run beside a node.
-@Suite(.timeLimit(.minutes(2))) struct CompanionsTests {
+@Suite(.timeLimit(.minutes(2))) struct ApplicationServicesTests {
     /// Increments a counter when it starts and when it is stopped.
     private struct Teller: Service {
         let counters: EntityCollection<Counter>
@@ -49,7 +49,7 @@ import Testing
         let node = try await Node.start(configuration)
         _ = try await node.entities(Counter.self, shards: 1)
         let box = Mutex<ServiceGroup?>(nil)
-        let companions = Companions(
+        let companions = ApplicationServices(
             node: node, services: { try await services($0, box.withLock { $0! }) }, logger: .silent)
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(

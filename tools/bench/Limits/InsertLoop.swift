@@ -1,5 +1,4 @@
 import CHoldfastSQLite
-import HoldfastOperations
 import HoldfastPrimitives
 
 /// Inserts the journal's rows in a minimal loop: one prepared statement, transactions of one size, one flush each.
@@ -45,15 +44,13 @@ final class InsertLoop {
         sqlite3_close(connection)
     }
 
-    func run(batch: Int, for seconds: Double) throws -> LimitsReport.Rate {
+    func run(batch: Int) throws -> [String: Double] {
         var generator = RandomGenerator(seed: 1)
         var frames = 0
-        var watch = Stopwatch()
-        while watch.elapsed < seconds {
+        return try measure(operations: batch) {
             try execute("BEGIN IMMEDIATE")
             for _ in 0..<batch { try insertRow(&generator) }
             try execute("COMMIT")
-            watch.lap()
             // A row takes about 120 bytes, and the next transaction rewrites the last page.
             frames += batch * 120 / 4_096 + 1
             if frames * Self.frameBytes > Self.walBytesMax {
@@ -61,7 +58,6 @@ final class InsertLoop {
                 frames = 0
             }
         }
-        return watch.rate(batch: batch, operations: Int(position))
     }
 
     /// An increment as a node stores it.
@@ -95,7 +91,7 @@ final class InsertLoop {
         guard sqlite3_exec(connection, sql, nil, nil, nil) == SQLITE_OK else { throw failure(sql) }
     }
 
-    private func failure(_ what: String) -> CommandFailure {
-        CommandFailure(.journal, "sqlite", "\(what) \(path): \(String(cString: sqlite3_errmsg(connection)))")
+    private func failure(_ what: String) -> BenchError {
+        BenchError(description: "\(what) \(path): \(String(cString: sqlite3_errmsg(connection)))")
     }
 }

@@ -1,14 +1,14 @@
 import HoldfastPrimitives
 import Testing
 
-@testable import HoldfastCLI
 @testable import HoldfastOperations
 
-@Suite struct RestoreCutTests {
+@Suite struct RestorePointTests {
     /// Cuts a log with records at the indexes 2, 3, … that have these times.
-    private func cut(_ times: [Int64], until: Int64, checkpoint: UInt64? = nil, from first: UInt64 = 2) -> RestoreCut {
+    private func cut(_ times: [Int64], until: Int64, checkpoint: UInt64? = nil, from first: UInt64 = 2) -> RestorePoint
+    {
         let last = LogIndex(first + UInt64(times.count))
-        var cut = RestoreCut(
+        var cut = RestorePoint(
             last: last, until: WallTime(milliseconds: until), checkpoint: checkpoint.map { LogIndex($0) })
         for (offset, time) in times.enumerated() {
             cut.take(LogIndex(first + UInt64(offset)), recordedAt: WallTime(milliseconds: time))

@@ -2,10 +2,19 @@ import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct LastShownTests {
+@Suite struct JournalEventsTests {
+    @Test func `a name with a slash is an id or a kind and an id`() {
+        let names = JournalEvents.names("counter/alice")
+        #expect(names.map(\.kind) == [nil, "counter"])
+        #expect(names.map(\.id) == ["counter/alice", "alice"])
+        #expect(JournalEvents.names("alice").map(\.id) == ["alice"])
+    }
+}
+
+@Suite struct OutputPositionTests {
     /// Otherwise a stopped consumer prints one more batch, and the next reader prints it again.
     @Test func `what is closed writes nothing more, and says how far it came`() async {
-        let shown = LastShown(nil)
+        let shown = OutputPosition(nil)
         var written: [String] = []
         #expect(await shown.advance(to: "1") { written.append("1") })
         #expect(await shown.close() == "1")

@@ -1,17 +1,18 @@
 import Dispatch
 import Foundation
+import HoldfastOperations
 import Synchronization
 
 /// Drafts of this process that are not complete. They are deleted when it ends, by an error, `exit` or a signal.
 ///
 /// After `kill -9` they stay until the next command of the same type deletes them; their names are never reused.
-enum Leftovers {
+enum Drafts {
     private struct State {
         var paths: Set<String> = []
         var sources: [any DispatchSourceSignal] = []
         /// A signal has arrived.
         var isEnding = false
-        var presses = SignalPresses()
+        var counter = SignalCounter()
         /// The process that created them, as a forked child must not delete its parent's.
         var owner: pid_t = 0
     }
@@ -22,7 +23,7 @@ enum Leftovers {
     /// An unused name beside `path`, or in it. Process numbers are not enough, as they repeat, for example at every
     /// start of a container.
     static func name(for purpose: String) -> String {
-        "\(purpose)-\(getpid())-\(hexadecimal(UInt64.random(in: .min ... .max)))"
+        "\(purpose)-\(getpid())-\(UInt64.random(in: .min ... .max).paddedHex)"
     }
 
     /// Whether a file has a name from `name(for:)` after `prefix`.
@@ -34,17 +35,12 @@ enum Leftovers {
         return parts[0].allSatisfy { $0.isASCII && $0.isNumber } && parts[1].allSatisfy { $0.isASCII && $0.isHexDigit }
     }
 
-    private static func hexadecimal(_ value: UInt64) -> String {
-        let digits = String(value, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
-
     static func add(_ path: String) {
         state.withLock { state in
             state.paths.insert(path)
             guard state.owner != getpid() else { return }
             state.owner = getpid()
-            atexit { Leftovers.deleteAll() }
+            atexit { Drafts.deleteAll() }
             for number in signals where !isIgnored(number) { state.sources.append(watch(number)) }
         }
     }
@@ -56,17 +52,17 @@ enum Leftovers {
         source.setRegistrationHandler { isWatched.signal() }
         source.setEventHandler {
             // Deleting a large draft takes time. A second signal ends the process at once.
-            let press = state.withLock { state in
+            let occurrence = state.withLock { state in
                 state.isEnding = true
-                return state.presses.press()
+                return state.counter.receive()
             }
-            switch press {
+            switch occurrence {
             case .first:
                 DispatchQueue.global().async {
                     deleteAll()
                     end(by: number)
                 }
-            case .echo: break
+            case .duplicate: break
             case .second: _exit(128 + number)
             }
         }

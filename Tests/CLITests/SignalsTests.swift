@@ -1,0 +1,36 @@
+import Synchronization
+import Testing
+
+@testable import HoldfastCLI
+
+@Suite struct SignalCounterTests {
+    @Test func `one signal that comes twice is not a second one`() {
+        let now = ContinuousClock.now
+        var counter = SignalCounter()
+        #expect(counter.receive(at: now) == .first)
+        #expect(counter.receive(at: now) == .duplicate)
+        #expect(counter.receive(at: now + .milliseconds(100)) == .duplicate)
+        #expect(counter.receive(at: now + .milliseconds(300)) == .second)
+    }
+}
+
+@Suite struct StopSignalTests {
+    @Test func `only the first signal counts`() {
+        let stop = StopSignal()
+        let count = Mutex(0)
+        stop.onReceive { count.withLock { $0 += 1 } }
+        #expect(!stop.isReceived)
+        #expect(stop.receive())
+        #expect(!stop.receive())
+        #expect(stop.isReceived)
+        #expect(count.withLock { $0 } == 1)
+    }
+
+    @Test func `what comes after the signal runs at once`() {
+        let stop = StopSignal()
+        _ = stop.receive()
+        let count = Mutex(0)
+        stop.onReceive { count.withLock { $0 += 1 } }
+        #expect(count.withLock { $0 } == 1)
+    }
+}
