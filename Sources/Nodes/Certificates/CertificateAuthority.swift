@@ -29,7 +29,7 @@ public struct CertificateAuthority: Sendable {
     ///
     /// - Parameter validity: a certificate that it issues later is valid no longer than the authority.
     public static func make(name: String, validity: ClosedRange<Date>) throws(CertificateError) -> Issued {
-        try CertificateError.wrap("the CA's certificate cannot be made") {
+        try CertificateError.wrap("the CA's certificate cannot be created") {
             let key = Certificate.PrivateKey(P256.Signing.PrivateKey())
             let subject = try Self.subject(name)
             let certificate = try Certificate(
@@ -48,10 +48,10 @@ public struct CertificateAuthority: Sendable {
 
     /// - Throws: unless it is a CA's certificate with its key, in PEM.
     public init(certificatePEM: String, keyPEM: String) throws(CertificateError) {
-        certificate = try CertificateError.wrap("it is no certificate in PEM") {
+        certificate = try CertificateError.wrap("it is not a PEM certificate") {
             try Certificate(pemEncoded: certificatePEM)
         }
-        key = try CertificateError.wrap("it is no private key in PEM") {
+        key = try CertificateError.wrap("it is not a PEM private key") {
             try Certificate.PrivateKey(pemEncoded: keyPEM)
         }
         guard key.publicKey == certificate.publicKey else {
@@ -59,7 +59,7 @@ public struct CertificateAuthority: Sendable {
         }
         guard let constraints = try? certificate.extensions.basicConstraints, case .isCertificateAuthority = constraints
         else {
-            throw CertificateError("the certificate is none of a CA")
+            throw CertificateError("the certificate is not a CA certificate")
         }
     }
 
@@ -69,7 +69,7 @@ public struct CertificateAuthority: Sendable {
         var names: [GeneralName] = []
         var usages: [ExtendedKeyUsage.Usage] = [.clientAuth]
         if case .node(let hosts) = use {
-            guard !hosts.isEmpty else { throw CertificateError("a node's certificate names at least one host") }
+            guard !hosts.isEmpty else { throw CertificateError("a node's certificate needs at least one host") }
             for host in hosts { names.append(try HostName.general(host)) }
             usages.insert(.serverAuth, at: 0)
         }
@@ -77,7 +77,7 @@ public struct CertificateAuthority: Sendable {
             throw CertificateError("the CA itself expires earlier, on \(certificate.notValidAfter.formatted(.iso8601))")
         }
         let (hosts, purposes) = (names, usages)
-        return try CertificateError.wrap("the certificate cannot be made") {
+        return try CertificateError.wrap("the certificate cannot be created") {
             let own = Certificate.PrivateKey(P256.Signing.PrivateKey())
             let certificate = try Certificate(
                 version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: own.publicKey,

@@ -33,22 +33,21 @@ package struct BackupSource {
             FileManager.default.fileExists(atPath: folder + "/journal.db")
         {
             throw OperationFailure.usage(
-                "\(folder) is a node's folder and no backup: make one with `holdfast journal backup --data \(folder) --to FILE`, or, with the "
-                    + "node stopped, name \(folder)/journal.db")
+                "\(folder) is a node's folder, not a backup: make one with `holdfast journal backup --data "
+                    + "\(folder) --to FILE`, or, with the node stopped, name \(folder)/journal.db")
         }
         let manifest = try BackupManifest(folder: folder)
         path = folder + "/" + manifest.file
         self.manifest = manifest
         let size = (try? FileManager.default.attributesOfItem(atPath: path)[.size] as? Int) ?? nil
         guard let size else {
-            throw OperationFailure.corrupt(
-                "\(path) is missing, and with it the backup. Nothing was made; try another one.")
+            throw OperationFailure.corrupt("\(path) is missing. Nothing was made; try another backup.")
         }
         guard size == manifest.fileBytes else {
             throw OperationFailure.corrupt(
                 "\(path) has \(size) bytes and had \(manifest.fileBytes) when the backup was made: it is "
-                    + "\(size < manifest.fileBytes ? "cut short" : "not the same file"). Nothing was made; try another backup."
-            )
+                    + "\(size < manifest.fileBytes ? "cut short" : "not the same file"). Nothing was made; try "
+                    + "another backup.")
         }
         reader = try JournalReader(file: path)
     }
@@ -65,8 +64,8 @@ package struct BackupSource {
         let identity = try reader.identity()
         guard identity.cluster?.description == manifest.cluster else {
             throw damaged(
-                "it belongs to cluster \(identity.cluster?.description ?? "none"), and its manifest to \(manifest.cluster)"
-            )
+                "it belongs to cluster \(identity.cluster?.description ?? "none"), and its manifest to "
+                    + "\(manifest.cluster)")
         }
         var lastIndexes: [GroupID: LogIndex] = [:]
         for shard in try reader.shards() { lastIndexes[shard.group] = shard.lastIndex }
@@ -74,8 +73,8 @@ package struct BackupSource {
             let (group, index) = (GroupID(shard.group), LogIndex(shard.index))
             guard lastIndexes[group] == index else {
                 throw damaged(
-                    "\(shard.shard) ends at entry \(lastIndexes[group] ?? .zero), and by the manifest at \(shard.index)"
-                )
+                    "\(shard.shard) ends at entry \(lastIndexes[group] ?? .zero), but the manifest says "
+                        + "\(shard.index)")
             }
             guard index > .zero else { continue }
             let digest = try reader.digest(group, from: index, through: index, bytesMax: 1)
@@ -89,8 +88,8 @@ package struct BackupSource {
 
     private func damaged(_ problem: String) -> OperationFailure {
         OperationFailure.corrupt(
-            "\(path) is damaged and was not used: \(problem). Nothing was made. Try another backup; `holdfast journal verify --from` lists "
-                + "everything that is wrong with this one.")
+            "\(path) is damaged and was not used: \(problem). Nothing was made. Try another backup; `holdfast "
+                + "journal verify --from` lists everything that is wrong with this one.")
     }
 }
 
@@ -146,8 +145,8 @@ extension BackupManifest {
         let path = folder + "/" + Self.name
         guard let bytes = FileManager.default.contents(atPath: path) else {
             throw .noSuchThing(
-                "\(folder) is no backup of a cluster: there is no \(Self.name) in it. `holdfast cluster backup` makes one"
-            )
+                "\(folder) is not a cluster backup: there is no \(Self.name) in it. `holdfast cluster backup` "
+                    + "makes one")
         }
         do {
             // The format first: a newer manifest may have other fields.
@@ -163,7 +162,7 @@ extension BackupManifest {
                 "\(path) is damaged or cut short: \(error). Nothing was made; try another backup.")
         }
         guard format == 1, !file.contains("/"), !shards.isEmpty else {
-            throw OperationFailure.corrupt("\(path) makes no sense. Nothing was made; try another backup.")
+            throw OperationFailure.corrupt("\(path) is not a valid manifest. Nothing was made; try another backup.")
         }
         if schema > JournalFile.newestSchema {
             throw .newerVersion(folder, "schema \(schema)", supported: JournalFile.newestSchema)

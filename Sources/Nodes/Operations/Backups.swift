@@ -112,8 +112,8 @@ public enum Backups {
             guard restoration.missing.isEmpty else {
                 throw OperationFailure(
                     .refused, "shards-missing",
-                    "the backup lacks \(restoration.missing.count) shards, of which its node held no replica. Nothing was made."
-                )
+                    "the backup lacks \(restoration.missing.count) shards that had no replica on its node. "
+                        + "Nothing was made.")
             }
             let total = try source.reader.rowCountMax()
             try restoration.write(to: folder) { progress($0, total) }
@@ -124,7 +124,7 @@ public enum Backups {
 
     private static func requireNew(_ folder: String) throws(OperationFailure) {
         guard !FileManager.default.fileExists(atPath: folder) else {
-            throw .usage("\(folder) is there already, and nothing is replaced: name a new folder")
+            throw .usage("\(folder) already exists: name a new folder")
         }
     }
 

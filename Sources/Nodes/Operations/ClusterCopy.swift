@@ -11,8 +11,8 @@ internal import HoldfastShards
 /// The state of every shard of a cluster at one moment.
 ///
 /// Every owner is asked to pause commands, and reports its shard's last entry. Once all have answered, they are
-/// released, and each confirms, by a quorum round begun then, that it has led and paused commands since. So at one moment
-/// all shards were at these indexes: what was answered before it is in the cut, what was sent after it is not.
+/// released, and each confirms, by a quorum round begun then, that it has led and paused commands since. So at one
+/// moment all shards were at these indexes: what was answered before it is in the cut, what was sent after it is not.
 package struct ConsistentCut {
     package struct ShardEnd: Sendable {
         package var name: String
@@ -53,8 +53,8 @@ package struct ConsistentCut {
         } while clock.now < end
         throw OperationFailure(
             .unavailable, "no-cut",
-            "the shards could not all be paused still at one moment: \(last). Nothing was made. `holdfast cluster status` shows whether every "
-                + "shard has an owner; try again when it has settled.")
+            "the shards could not all be paused at the same time: \(last). Nothing was made. `holdfast cluster "
+                + "status` shows whether every shard has an owner; try again when it has settled.")
     }
 
     private static func attempt(_ cluster: Cluster, _ pause: Duration) async throws -> ConsistentCut {
@@ -63,7 +63,9 @@ package struct ConsistentCut {
         var shards: [ShardEnd] = []
         for shard in status.shards where shard.group != .directory {
             guard let owner = shard.owner else { throw Failure(.unavailable, "\(shard.shard) has no owner") }
-            guard let id = ShardID(shard.shard) else { throw Failure(.unreadableReply, "“\(shard.shard)” is no shard") }
+            guard let id = ShardID(shard.shard) else {
+                throw Failure(.unreadableReply, "“\(shard.shard)” is not a shard")
+            }
             shards.append(
                 ShardEnd(
                     name: shard.shard, id: id, group: shard.group, owner: owner, voters: shard.voters,
@@ -83,13 +85,15 @@ package struct ConsistentCut {
             let directory = try await cluster.standing(of: .directory, on: status.coordinator, timeout: timeLimit)
             let later = try await cluster.status(timeout: timeLimit)
             guard later.shards.map(\.group) == status.shards.map(\.group) else {
-                throw Failure(.unavailable, "an entity kind was registered at this moment")
+                throw Failure(.unavailable, "an entity kind was registered meanwhile")
             }
             let paused = shards
             try await each(&shards) { (shard) throws(Failure) in
                 try await cluster.release(shard.group, on: shard.owner, cut: token, timeout: timeLimit)
             }
-            guard paused.map(\.point) == shards.map(\.point) else { throw Failure(.unavailable, "a shard moved on") }
+            guard paused.map(\.point) == shards.map(\.point) else {
+                throw Failure(.unavailable, "a shard accepted commands while it was paused")
+            }
             return ConsistentCut(
                 cluster: status.cluster, shards: shards, directory: directory.committed,
                 coordinator: status.coordinator,
@@ -270,8 +274,8 @@ struct ClusterCopy {
         guard found.point.index <= end else {
             throw Failure(
                 .unavailable,
-                "its log is trimmed, and its checkpoint (entry \(found.point.index)) is newer than the cut (\(end)): try again, or have the "
-                    + "nodes retain more entries")
+                "its log is trimmed, and its checkpoint (entry \(found.point.index)) is newer than the cut "
+                    + "(\(end)): try again, or raise --retain")
         }
         do throws(MalformedBytes) {
             return (found.point, try ShardCheckpoint(encoded: found.bytes))

@@ -86,7 +86,8 @@ package struct ClusterVerification {
         let start = first == end.next ? end : first
         guard start <= end else {
             report.unchecked.append(
-                "\(shard.shard): its replicas have no entry in common, as some of them trimmed what others wait for")
+                "\(shard.shard): its replicas have no entry in common, as some have trimmed entries that "
+                    + "others still lack")
             return
         }
         let from = isQuick ? end : start
@@ -112,8 +113,8 @@ package struct ClusterVerification {
         for other in complete.dropFirst() where other.checksum != complete[0].checksum {
             let first = try await firstDifference(shard.group, complete[0].node, other.node, from: start, through: end)
             report.problems.append(
-                "\(shard.shard): nodes \(complete[0].node) and \(other.node) hold different histories from entry \(first) on"
-            )
+                "\(shard.shard): nodes \(complete[0].node) and \(other.node) hold different histories from "
+                    + "entry \(first) on")
         }
         report.shards.append(
             Report.ShardResult(
@@ -146,7 +147,7 @@ package struct ClusterVerification {
                 after = through
             }
         }
-        throw Failure(.unavailable, "too much happens to it for a comparison; try again when there is less load")
+        throw Failure(.unavailable, "it changes too fast for a comparison; try again when there is less load")
     }
 
     private static let attemptsMax = 8
@@ -223,14 +224,16 @@ extension ClusterVerification.Report {
         if let first = problems.first {
             throw OperationFailure(
                 .findings, "corrupt",
-                "the journals of this cluster are not what they should be: \(first)\(problems.count > 1 ? " … and \(problems.count - 1) more" : ""). "
-                    + "Bring the damaged node back from the others: holdfast node repair --data DIR --seed HOST:PORT")
+                "the journals of this cluster are damaged: "
+                    + "\(first)\(problems.count > 1 ? " … and \(problems.count - 1) more" : ""). Repair the damaged "
+                    + "node from its peers: holdfast node repair --data DIR --seed HOST:PORT")
         }
         if let first = differing.first {
             throw OperationFailure(
                 .findings, "states-differ",
-                "the replicas have made different states of the same events: of \(first)\(differing.count > 1 ? " and \(differing.count - 1) more" : ""). If all nodes run "
-                    + "the same program, make them again: holdfast entity remake KIND ID")
+                "the replicas have different states for the same events: "
+                    + "\(first)\(differing.count > 1 ? " and \(differing.count - 1) more" : ""). If all nodes run "
+                    + "the same program, rebuild them: holdfast entity remake KIND ID")
         }
         if let first = unchecked.first {
             throw OperationFailure(

@@ -40,7 +40,7 @@ package enum DurableFile {
             guard let link = try? FileManager.default.destinationOfSymbolicLink(atPath: path) else { return path }
             path = link.hasPrefix("/") ? link : parent(of: path) + "/" + link
         }
-        throw OperationFailure.cannotWrite("\(path) is a link that leads to itself. Nothing was changed.")
+        throw OperationFailure.cannotWrite("\(path) is a loop of symbolic links. Nothing was changed.")
     }
 
     /// Gives a file its name, unless that exists.
@@ -50,7 +50,7 @@ package enum DurableFile {
         } else {
             guard errno != EEXIST else {
                 throw OperationFailure.cannotWrite(
-                    "there is a file \(path) by now, and none is replaced. Name another one.")
+                    "\(path) was created meanwhile by another program. Name another one.")
             }
             // The file system does not support hard links.
             guard Foundation.rename(from, path) == 0 else { throw failed(path) }
@@ -79,8 +79,7 @@ package enum DurableFile {
 
     private static func notMade(_ path: String, _ error: any Error, _ remedy: String) -> OperationFailure {
         OperationFailure.cannotWrite(
-            "the folder \(path) cannot be made: \(reason(error)). Nothing was made. \(remedy)"
-        )
+            "the folder \(path) cannot be created: \(reason(error)). Nothing was made. \(remedy)")
     }
 
     /// The system's message for an error that Foundation throws.

@@ -188,7 +188,7 @@ extension ExportLine.Body {
     private func details() throws(InvalidLine) -> EntryRecord.Details? {
         guard let age else { return nil }
         guard let version, let salt = salt.flatMap(UniqueID.init) else {
-            throw InvalidLine("a record with an age has a version and a salt")
+            throw InvalidLine("a record with an age needs a version and a salt")
         }
         return EntryRecord.Details(
             age: ShardAge(milliseconds: age), version: version, salt: salt, metadata: metadata?.bytes ?? [],
@@ -199,16 +199,16 @@ extension ExportLine.Body {
     /// - Throws: what is wrong with it.
     func record() throws(InvalidLine) -> EntryRecord {
         guard let entity, let revision, let events, let fingerprint, let recordedAt else {
-            throw InvalidLine("a record has entity, revision, events, fingerprint and recorded_at")
+            throw InvalidLine("a record needs entity, revision, events, fingerprint and recorded_at")
         }
         let details = try details()
         guard Limits.entityIDBytes.contains(entity.utf8.count) || (details != nil && entity.isEmpty) else {
             throw InvalidLine("an entity id has 1 to 512 bytes")
         }
         guard let hash = UInt64(fingerprint, radix: 16) else { throw InvalidLine("the fingerprint is not hexadecimal") }
-        guard let time = WallTime(iso8601: recordedAt) else { throw InvalidLine("recorded_at is no time") }
+        guard let time = WallTime(iso8601: recordedAt) else { throw InvalidLine("recorded_at is not a time") }
         guard events.bytes.first == UInt8(ascii: "["), events.bytes.count <= 4 * Limits.payloadBytesMax else {
-            throw InvalidLine("events is no list")
+            throw InvalidLine("events is not a list")
         }
         var request: RequestID?
         if let key {

@@ -43,8 +43,7 @@ package struct Importer {
         while true {
             guard let line = try lines.next() else {
                 throw OperationFailure.corrupt(
-                    "\(name) is cut short: line \(lines.number) is its last one, and no line says that it is the end. "
-                        + "Nothing was made.")
+                    "\(name) is cut short: it ends at line \(lines.number) without an end marker. Nothing was made.")
             }
             if lines.number % 4_096 == 0 { progress(lines.bytesRead) }
             if let end = try? JSON.decode(ExportLine.End.self, from: line) { return try finish(end, &lines, file) }
@@ -72,7 +71,7 @@ package struct Importer {
                 "\(name) is empty: `holdfast journal export` makes an export. Nothing was made.")
         }
         guard let value = try? JSONValue.parse(line), value["holdfast"]?.string == "export" else {
-            throw invalid(lines, "the first line of an export says so")
+            throw invalid(lines, "it is not the header of an export")
         }
         if let format = value["format"]?.integer, format > ExportLine.newestFormat {
             throw OperationFailure.newerVersion(name, "format \(format)", supported: ExportLine.newestFormat)
@@ -94,7 +93,7 @@ package struct Importer {
         guard let record = directory.shards.first(where: { $0.name == name }),
             let kind = directory.kinds.first(where: { $0.name == record.kind })
         else { throw InvalidLine("the first line names no shard “\(name)”") }
-        guard done.insert(name).inserted else { throw InvalidLine("the lines of \(name) do not stand together") }
+        guard done.insert(name).inserted else { throw InvalidLine("the lines of \(name) are not consecutive") }
         shard = ShardImporter(record, of: kind)
         summary.shards += 1
     }
@@ -102,14 +101,14 @@ package struct Importer {
     private mutating func finish(_ end: ExportLine.End, _ lines: inout LineSource, _ file: JournalFile) throws {
         guard end.lines == lines.number - 1 else {
             throw invalid(
-                lines, "it closes \(end.lines) lines, and there are \(lines.number - 1): the file is not whole")
+                lines, "it counts \(end.lines) lines, but there are \(lines.number - 1): the file is incomplete")
         }
         let digest = lines.digestBefore.paddedHex
         guard end.digest == nil || end.digest == digest else {
             throw invalid(
                 lines,
-                "its digest is \(end.digest!), and that of the lines \(digest): the file is damaged, or was changed by hand; "
-                    + "then leave “digest” out")
+                "its digest is \(end.digest!), but the lines have \(digest): the file is damaged. If you have "
+                    + "edited it, remove “digest”")
         }
         try shard?.write(file)
         for record in directory.shards where !done.contains(record.name) {
@@ -118,7 +117,7 @@ package struct Importer {
             try file.write(batch)
         }
         while let more = try lines.next() {
-            guard more.isEmpty else { throw invalid(lines, "something comes after the last line") }
+            guard more.isEmpty else { throw invalid(lines, "there is text after the end marker") }
         }
     }
 }
@@ -160,7 +159,7 @@ private struct ShardImporter {
         case "configuration": return (.configuration, [])
         case "opaque":
             guard let data = body.data.flatMap({ Data(base64Encoded: $0) }) else {
-                throw InvalidLine("an opaque entry has data in base64")
+                throw InvalidLine("an opaque entry needs data in base64")
             }
             return (.record, Array(data))
         case "record":
@@ -186,7 +185,7 @@ private struct ShardImporter {
 
     private mutating func begin(_ body: ExportLine.Body) throws {
         guard log.next == LogIndex(1), body.index > 0, body.index < UInt64(Int64.max) else {
-            throw InvalidLine("a checkpoint comes before all entries of its shard")
+            throw InvalidLine("a checkpoint must come before all entries of its shard")
         }
         guard let data = body.data.flatMap({ Data(base64Encoded: $0) }),
             var state = try? ShardCheckpoint(encoded: Array(data)),
@@ -214,7 +213,8 @@ private struct ShardImporter {
 
 /// Reads lines from a file or standard input, and computes their digest.
 ///
-/// Ignores what editors, git and Windows add: a carriage return at the end of a line, and a byte order mark at the start.
+/// Ignores what editors, git and Windows add: a carriage return at the end of a line, and a byte order mark at the
+/// start.
 package struct LineSource {
     private var file: Int32
     private let name: String

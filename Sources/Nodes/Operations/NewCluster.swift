@@ -29,7 +29,7 @@ enum NewCluster {
         defer { made.close() }
         let found = try made.verify()
         guard found.isSound else {
-            throw OperationFailure.corrupt("what was written reads back wrong: \(found.problems[0])")
+            throw OperationFailure.corrupt("the new journal failed verification: \(found.problems[0])")
         }
     }
 

@@ -96,8 +96,8 @@ public struct NodeReplacement: Hashable, Sendable {
         }
         throw OperationFailure(
             .unavailable, "timed-out",
-            "node \(node.id) has joined in the place of node \(old.id), and is not filled yet. Start it as before: it goes on, and "
-                + "`holdfast cluster shards` shows how far it is.")
+            "node \(node.id) has replaced node \(old.id), but does not have all its replicas yet. Start it as "
+                + "before to continue; `holdfast cluster shards` shows the progress.")
     }
 
     /// `20260301T120000Z`
@@ -125,8 +125,8 @@ private enum MemberLookup {
         } catch {
             throw OperationFailure(
                 .unavailable, "no-healthy-peer",
-                "no healthy peer answers: \(error.message) \(data) was left as it is. Without any peer, restore a backup: "
-                    + "holdfast journal restore --from BACKUP --data NEW-FOLDER")
+                "no healthy peer answers: \(error.message) \(data) was left as it is. Without any peer, "
+                    + "restore a backup: holdfast journal restore --from BACKUP --data NEW-FOLDER")
         }
         let address = configuration.advertisedAddress ?? configuration.listenAddress
         return try await cluster.closing { cluster in
@@ -134,8 +134,8 @@ private enum MemberLookup {
             if let own = identity?.cluster, own != map.cluster {
                 throw OperationFailure(
                     .refused, "other-cluster",
-                    "\(data) belongs to cluster \(own), and the seeds are nodes of another one, \(map.cluster). Nothing was changed."
-                )
+                    "\(data) belongs to cluster \(own), and the seeds are nodes of another one, "
+                        + "\(map.cluster). Nothing was changed.")
             }
             let member = try member(identity, named: name, address: address, in: data, map)
             try await check(member, in: data, cluster)
@@ -150,16 +150,16 @@ private enum MemberLookup {
         if let node = identity?.node, let found = map.members.first(where: { $0.id == node }) { return found }
         if let identity, identity.node == nil {
             throw .usage(
-                "\(data) has not joined a cluster: there is nothing to repair. Start a node on it, or on an empty folder."
-            )
+                "\(data) has not joined a cluster: there is nothing to repair. Start a node on it, or on an "
+                    + "empty folder.")
         }
         let here = map.members.filter {
             $0.status != .removed && $0.address.description == address
         }
         if here.count == 1 { return here[0] }
         throw .usage(
-            "\(data) cannot say any more which node it was: give --replaces and its number; `holdfast cluster members` lists them. "
-                + "Nothing was changed.")
+            "\(data) no longer shows which node it belongs to: give --replaces with the node's number; "
+                + "`holdfast cluster members` lists them. Nothing was changed.")
     }
 
     /// Refuses if a shard would lose its majority, or if the node runs.
@@ -173,8 +173,8 @@ private enum MemberLookup {
             guard !isRunning, clock.now < end else {
                 throw OperationFailure(
                     .refused, "running",
-                    "node \(member.id) runs at \(member.address): \(data) is a copy of a folder in use, and nothing of it is missed. Nothing "
-                        + "was changed. To add a node, start one on an empty folder.")
+                    "node \(member.id) runs at \(member.address): \(data) is a copy of a folder in use and "
+                        + "needs no repair. Nothing was changed. To add a node, start one on an empty folder.")
             }
             try await clock.sleep(for: .milliseconds(200))
             status = try await self.status(of: cluster)
@@ -189,9 +189,9 @@ private enum MemberLookup {
             let list = lost.prefix(5).map(\.shard).joined(separator: ", ") + (lost.count > 5 ? " …" : "")
             throw OperationFailure(
                 .unavailable, "no-majority",
-                "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace it. \(data) was left as it is. "
-                    + "Start the other nodes first; if they are lost as well, make a new cluster of what is left: holdfast journal backup, "
-                    + "then holdfast journal restore.")
+                "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace "
+                    + "it. \(data) was left as it is. Start the other nodes first; if they are lost as well, create "
+                    + "a new cluster from a remaining node: holdfast journal backup, then holdfast journal restore.")
         }
     }
 
@@ -201,15 +201,15 @@ private enum MemberLookup {
         } catch {
             throw OperationFailure(
                 .unavailable, "no-healthy-peer",
-                "the peers answer, but have no coordinator: a majority of the directory's voters must be up. Nothing was changed. "
-                    + "(\((error as Failure).message))")
+                "the peers answer, but have no coordinator: a majority of the directory's voters must be up. "
+                    + "Nothing was changed. (\((error as Failure).message))")
         }
     }
 }
 
 /// Keeps a node's files under another name while a new node replaces it.
 ///
-/// The complete folder is renamed if possible. Otherwise (for a mount point, the working folder, or a parent without write
+/// The whole folder is renamed if possible. Otherwise (for a mount point, the working folder, or a parent without write
 /// permission) the files are moved to a folder within it.
 private struct SetAside {
     /// The node's folder.
@@ -294,7 +294,7 @@ extension ClusterMap {
     /// A shard by its name: `counter/7`.
     package func group(_ text: String) throws(OperationFailure) -> GroupID {
         guard let shard = ShardID(text) else {
-            throw .usage("“\(text)” is not a shard: one is written KIND/NUMBER, as in counter/7")
+            throw .usage("“\(text)” is not a shard: write KIND/NUMBER, as in counter/7")
         }
         guard let kind = kinds.first(where: { $0.name == shard.kind }) else {
             throw .noSuchThing(

@@ -126,12 +126,12 @@ extension OperationFailure.Kind {
     package var meaning: String {
         switch self {
         case .done: "done"
-        case .findings: "a check found something"
+        case .findings: "a check found problems"
         case .usage: "usage"
         case .refused: "refused"
-        case .noSuchThing: "no such thing"
+        case .noSuchThing: "not found"
         case .unavailable: "not committed or unavailable"
-        case .unreadable: "made by another version and unreadable by this one"
+        case .unreadable: "written by an incompatible version"
         case .journal: "disk or corrupt journal"
         case .outcomeUnknown: "outcome unknown (retry with the same request id)"
         case .removed: "no longer a member"

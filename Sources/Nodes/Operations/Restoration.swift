@@ -86,8 +86,8 @@ package struct Restoration {
         guard let latest = starts.max(by: { $0.1 < $1.1 }), latest.1 > until else { return points }
         throw OperationFailure(
             .refused, "too-early",
-            "\(latest.0) begins after that time, as its journal was trimmed (--retain). The oldest moment that this journal can be restored to is "
-                + "\(text(latest.1)). Nothing was made.")
+            "\(latest.0) begins after that time, as its journal was trimmed (--retain). The oldest moment that "
+                + "this journal can be restored to is \(text(latest.1)). Nothing was made.")
     }
 
     /// - Parameters:
@@ -117,7 +117,7 @@ package struct Restoration {
         if replica.firstIndex > LogIndex(1) {
             guard var start = checkpoint else {
                 throw OperationFailure.corrupt(
-                    "\(replica.shard) was trimmed, and its checkpoint is not there. Try another backup.")
+                    "\(replica.shard) was trimmed, and its checkpoint is missing. Try another backup.")
             }
             eraser.strip(&start.state)
             let moved = log.begin(after: start)

@@ -8,18 +8,18 @@ import Synchronization
 struct CrashTestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "crash-test",
-        abstract:
-            "Move money and place orders while nodes are killed, and prove that no cent is lost and no order both paid and expired.",
+        abstract: "Move money and place orders while nodes are killed, and verify the results.",
         discussion: """
-            Starts nodes of this program on ports of 127.0.0.1, has callers deposit, withdraw, transfer, place orders and pay some of them, and strikes \
-            the nodes by faults drawn from a seed. Then, from the journals alone: all balances together are the deposits less the withdrawals, nothing is \
-            on its way, each transfer was taken once, each order was paid or has expired, and everybody was told what is recorded. Exit code 0 only if all \
-            of it holds; otherwise the journals are kept, and the seed and their folder are printed.
+            Starts nodes of this program on ports of 127.0.0.1, sends deposits, withdrawals, transfers, orders and \
+            payments, and injects faults chosen by a seed. Then it checks the journals: the balances add up to \
+            deposits minus withdrawals, each transfer arrived once, each order was either paid or has expired, and \
+            every reply matches its record. Exit code 0 only if all of it holds; otherwise the journals are kept, and \
+            the seed and their folder are printed.
 
             Faults: \(CrashFault.allCases.map(\.description).joined(separator: ", ")); `all` is all of them.
             """)
 
-    @Option(help: ArgumentHelp("How long faults go on. Default: 30.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long to inject faults. Default: 30.", valueName: "seconds"))
     var seconds = 30
 
     @Option(
@@ -27,9 +27,7 @@ struct CrashTestCommand: AsyncParsableCommand {
         transform: Self.parse)
     var faults: Faults = Faults(list: [.kill, .killAll])
 
-    @Option(
-        help: ArgumentHelp(
-            "Decides which faults come when, and to whom. Default: a new one for each run.", valueName: "n"))
+    @Option(help: ArgumentHelp("The seed for the faults. Default: a random one.", valueName: "n"))
     var seed: UInt64?
 
     @Option(help: ArgumentHelp("Concurrent callers. Default: 16.", valueName: "n"))
@@ -54,7 +52,7 @@ struct CrashTestCommand: AsyncParsableCommand {
     func validate() throws {
         guard (1...86_400).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 86400.") }
         guard (1...10_000).contains(callers) else { throw ValidationError("--callers must be from 1 to 10000.") }
-        guard !faults.list.isEmpty else { throw ValidationError("--faults must name one at least.") }
+        guard !faults.list.isEmpty else { throw ValidationError("--faults must name at least one fault.") }
     }
 
     func run() async throws {

@@ -9,8 +9,8 @@ struct DemoCommand: AsyncParsableCommand {
         commandName: "demo",
         abstract: "See money move between two nodes while one is killed, and an order expire while all are down.",
         discussion: """
-            Starts three real nodes on free ports of 127.0.0.1, in a temporary folder. At the end, also if it is interrupted, they are stopped \
-            and the folder is deleted.
+            Starts three real nodes on free ports of 127.0.0.1, in a temporary folder. At the end, also if it is \
+            interrupted, they are stopped and the folder is deleted.
             """)
 
     @OptionGroup var output: OutputOptions
@@ -120,7 +120,7 @@ private struct Demo: Sendable {
         }
         output.show("  all three nodes have stopped", StepReport(step: "stopped"))
         try await Task.sleep(until: due + .milliseconds(200))
-        output.show("  its time is over, and nobody was there", StepReport(step: "due"))
+        output.show("  its deadline has passed while no node was running", StepReport(step: "due"))
         try await nodes.restart()
         output.show("  all three nodes run again", StepReport(step: "restarted"))
 

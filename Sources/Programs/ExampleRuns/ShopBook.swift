@@ -91,19 +91,21 @@ struct ShopBook: Sendable {
         }
         for (amount, count) in taken where count > sent[amount, default: 0] {
             problems.append(
-                "\(amount.to) took \(amount.cents) cents \(count) times; they were sent \(sent[amount, default: 0]) times"
-            )
+                "\(amount.to) took \(amount.cents) cents \(count) times; they were sent "
+                    + "\(sent[amount, default: 0]) times")
         }
         for (cents, difference) in arrived where difference != 0 {
             problems.append(
-                "\(cents) cents arrived \(difference) times more by their senders' word than by their receivers'")
+                "senders recorded \(difference) more arrivals of \(cents) cents than receivers")
         }
         let accounts = try history.states(of: BankAccount.self)
         for (id, account) in accounts where account.inFlight != 0 {
             problems.append("\(id) still has \(account.inFlight) cents on their way")
         }
         let sum = accounts.values.reduce(0) { $0 + $1.balance }
-        if sum != paidIn { problems.append("\(paidIn) cents were paid in and not out, and \(sum) are there") }
+        if sum != paidIn {
+            problems.append("deposits minus withdrawals are \(paidIn) cents, but the balances add up to \(sum)")
+        }
     }
 
     private mutating func followOrders(_ history: CommittedHistory) throws {

@@ -7,15 +7,16 @@ import HoldfastOperations
 struct CertificatesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certificates",
-        abstract: "Make the certificates of a cluster.",
+        abstract: "Create the certificates of a cluster.",
         discussion: """
-            Everything lies in one folder, each certificate beside its key, which only its owner may read:
+            Certificates and keys are stored in one folder; only their owner may read the keys:
               holdfast certificates ca
               holdfast certificates node node1 --host db1.example.org --host 10.0.0.1
               holdfast certificates client operator
 
-            A node is started with --tls-ca, --tls-certificate and --tls-key; so are the commands that talk to it. A node takes up \
-            certificates that were replaced (--replace) without a restart. Keep the CA's key where no node is.
+            A node is started with --tls-ca, --tls-certificate and --tls-key; so are the commands that talk to it. A \
+            node reloads certificates that were replaced (--replace) without a restart. Keep the CA's key off the \
+            nodes' machines.
             """,
         subcommands: [CertificatesAuthority.self, CertificatesNode.self, CertificatesClient.self])
 }
@@ -25,7 +26,7 @@ struct CertificateOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The folder of certificates; created if missing.", valueName: "dir"))
     var directory = "certificates"
 
-    @Flag(help: "Replace the certificate and the key that are there already.")
+    @Flag(help: "Replace an existing certificate and key.")
     var replace = false
 
     @OptionGroup var output: OutputOptions
@@ -33,14 +34,14 @@ struct CertificateOptions: ParsableArguments {
 
 struct CertificatesAuthority: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ca", abstract: "Make a certificate authority: ca.pem and its key, ca.key.",
-        discussion: "A new one in place of the old makes every certificate of the old one worthless.")
+        commandName: "ca", abstract: "Create a certificate authority: ca.pem and its key, ca.key.",
+        discussion: "Replacing the CA invalidates all certificates that it has issued.")
 
     @Option(
         help: ArgumentHelp("How long it is valid. Default: 3650.", valueName: "days"), transform: WholeNumber.option)
     var days = 3_650
 
-    @Option(help: ArgumentHelp("What it is called.", valueName: "name"))
+    @Option(help: ArgumentHelp("The CA's name.", valueName: "name"))
     var name = "Holdfast CA"
 
     @OptionGroup var options: CertificateOptions
@@ -53,15 +54,12 @@ struct CertificatesAuthority: ParsableCommand {
 
 struct CertificatesNode: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "node", abstract: "Make a node's certificate: NAME.pem and its key, NAME.key.")
+        commandName: "node", abstract: "Create a node's certificate: NAME.pem and its key, NAME.key.")
 
-    @Argument(help: "What the files are called.")
+    @Argument(help: "The name of the files.")
     var name: String
 
-    @Option(
-        help: ArgumentHelp(
-            "A name or address at which others reach the node, that of --advertise or --listen. May be given several times.",
-            valueName: "host"))
+    @Option(help: ArgumentHelp("The host of --advertise or --listen. May be given several times.", valueName: "host"))
     var host: [String]
 
     @Option(help: ArgumentHelp("How long it is valid. Default: 365.", valueName: "days"), transform: WholeNumber.option)
@@ -77,10 +75,10 @@ struct CertificatesNode: ParsableCommand {
 
 struct CertificatesClient: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "client", abstract: "Make a client's certificate: NAME.pem and its key, NAME.key.",
-        discussion: "Its holder may do everything that the commands of this program can do with a cluster.")
+        commandName: "client", abstract: "Create a client's certificate: NAME.pem and its key, NAME.key.",
+        discussion: "Its holder has full access to the cluster.")
 
-    @Argument(help: "What the files are called.")
+    @Argument(help: "The name of the files.")
     var name: String
 
     @Option(help: ArgumentHelp("How long it is valid. Default: 365.", valueName: "days"), transform: WholeNumber.option)
@@ -168,7 +166,7 @@ struct CertificateFolder {
     private func checkAbsent(_ name: String, _ isReplaced: Bool) throws(CommandFailure) {
         for file in [file(name, "pem"), file(name, "key")]
         where !isReplaced && FileManager.default.fileExists(atPath: file) {
-            throw .usage("\(file) is there already; --replace makes a new one in its place")
+            throw .usage("\(file) is there already; --replace replaces it")
         }
     }
 

@@ -59,7 +59,7 @@ struct Message {
             function = binding.pattern.text
             let literal = Coded(key: "", type: nil, value: binding.initializer?.value).type
             guard let type = binding.typeAnnotation?.type ?? literal.map({ "\(raw: $0)" }) else {
-                throw CodeError("say the type of \(function): callers get its JSON")
+                throw CodeError("declare the type of \(function): callers get its JSON")
             }
             returned = type
             parameters = Parameters()
@@ -72,7 +72,7 @@ struct Message {
         let given = attribute.arguments?.as(LabeledExprListSyntax.self)?.map(\.expression) ?? []
         let texts = given.compactMap(\.literalText)
         guard texts.count == given.count else {
-            throw CodeError("names are written as they are: @Command(\"check-out\")")
+            throw CodeError("names must be string literals: @Command(\"check-out\")")
         }
         names = texts.isEmpty ? [function] : texts
         for name in names {
@@ -83,15 +83,15 @@ struct Message {
     private static func result(of method: FunctionDeclSyntax, _ role: Role) throws -> TypeSyntax {
         let words = method.modifiers.map(\.name.text)
         guard !words.contains("mutating") else {
-            throw CodeError("\(method.name.text) cannot change the entity: it returns events, and apply follows them")
+            throw CodeError(
+                "\(method.name.text) cannot change the entity: it returns events, and apply changes the state")
         }
         guard !words.contains("static"), method.genericParameterClause == nil else {
             throw CodeError("\(method.name.text) must be a method of one entity, without generic parameters")
         }
         guard method.signature.effectSpecifiers?.asyncSpecifier == nil else {
             throw CodeError(
-                "\(method.name.text) cannot wait: what is to happen in the outside world follows from its decision, by perform, tell or after"
-            )
+                "\(method.name.text) cannot wait: request side effects in its decision, with perform, tell or after")
         }
         guard let type = method.signature.returnClause?.type else {
             throw CodeError(
@@ -192,7 +192,7 @@ private struct Parameters {
             let prefix = label == "_" ? "" : "\(label): "
             let type = parameter.type.text
             guard !type.hasPrefix("inout "), parameter.ellipsis == nil else {
-                throw CodeError("what a message brings is a value: \(parameter.text) is none")
+                throw CodeError("a message's parameter is a value: \(parameter.text) cannot be inout or variadic")
             }
             if type == "Context" || type.hasSuffix(".Context") {
                 takesContext = true

@@ -16,7 +16,7 @@ enum MessageMacro: PeerMacro {
     ) throws -> [DeclSyntax] {
         guard context.lexicalContext.first?.as(StructDeclSyntax.self)?.attributes.attribute("Entity") != nil else {
             let name = node.attributeName.text
-            throw CodeError("@\(name) stands in a struct that has @Entity, and not in an extension of it")
+            throw CodeError("@\(name) must be in a struct that has @Entity, not in an extension of it")
         }
         return []
     }

@@ -14,24 +14,27 @@ struct ClusterBackup: AsyncParsableCommand {
         commandName: "backup",
         abstract: "Copy all shards of a running cluster, as of one moment, and verify the copy.",
         discussion: """
-            All shards are held still for some milliseconds; commands wait meanwhile. What was answered before that moment is in the backup, \
-            what was sent after it is not, whichever shards it touched. The entries are then copied while the cluster goes on, from followers \
-            where it can be.
+            Commands pause for a few milliseconds. The backup has every command answered before that moment, and none \
+            sent after it. The entries are copied while the cluster runs, from followers if possible.
 
-            The folder holds manifest.json and shards.db, a journal that `holdfast journal` and sqlite3 read. \
-            `holdfast journal restore --from` the folder makes a new cluster of it.
+            The folder contains manifest.json and shards.db, a journal that `holdfast journal` and sqlite3 can read. \
+            `holdfast journal restore` creates a new cluster from it.
             """)
 
-    @Option(
-        help: ArgumentHelp("The folder to make; if it is there, it must be empty.", valueName: "dir"),
-        completion: .directory)
+    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
     var to: String
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        show(try await Self.make(to, from: cluster, isQuiet: output.json))
+        let manifest = try await Self.make(to, from: cluster, isQuiet: output.json)
+        guard !output.json else { return StandardOutput.json(Taken(manifest)) }
+        let entries = manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }
+        StandardOutput.line(
+            "\(to): \(manifest.shards.count) shards of cluster \(manifest.cluster) with \(entries) entries, "
+                + "verified; commands paused for \(manifest.heldMilliseconds) ms")
+        StandardOutput.line("Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
     }
 
     static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool) async throws -> BackupManifest {
@@ -54,14 +57,6 @@ struct ClusterBackup: AsyncParsableCommand {
         }
     }
 
-    private func show(_ manifest: BackupManifest) {
-        guard !output.json else { return StandardOutput.json(Taken(manifest)) }
-        let entries = manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }
-        StandardOutput.line(
-            "\(to): \(manifest.shards.count) shards of cluster \(manifest.cluster) at entry \(entries) in all, verified; "
-                + "held still for \(manifest.heldMilliseconds) ms")
-        StandardOutput.line("Bring it back with: holdfast journal restore --from \(to) --data NEW-FOLDER")
-    }
     /// The manifest for the command's output; the file has keys of its own.
     private struct Taken: Encodable {
         var cluster: String
@@ -86,11 +81,9 @@ struct JournalBackup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
         abstract: "Copy the journal, as of one moment, into one file, and verify the copy.",
-        discussion: "The node may run meanwhile. `holdfast journal restore` brings the copy back as a cluster of one.")
+        discussion: "The node may run meanwhile. `holdfast journal restore` creates a new cluster from the copy.")
 
-    @Option(
-        help: ArgumentHelp("The file to make; one that is there already is never replaced.", valueName: "file"),
-        completion: .file())
+    @Option(help: ArgumentHelp("The file to create; it must not exist.", valueName: "file"), completion: .file())
     var to: String
 
     @OptionGroup var journal: JournalOption
@@ -124,14 +117,13 @@ struct JournalBackup: ParsableCommand {
 struct JournalRestore: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Make a new node's folder from the backup of a node or of a cluster.",
+        abstract: "Create a node's folder from the backup of a node or of a cluster.",
         discussion: """
-            The node that starts on the folder is a cluster of one, with a UUID of its own: it does not know the nodes that the backup \
-            came from, and they do not know it. Other nodes join it with empty folders, and are filled by it.
+            The node that starts on the folder forms a new cluster with a new UUID, unrelated to the old nodes. Other \
+            nodes join it with empty folders.
 
-            What the backup holds comes back with its revisions, its times and its request ids. With --until, each shard comes back as \
-            it was then: up to the last entry that was recorded in time. Times are those of the clocks of the nodes that owned the shard; \
-            how much is left out is said before anything is made, and --dry-run makes nothing.
+            Revisions, times and request ids are preserved. With --until, each shard is restored up to its last entry \
+            recorded by that time, according to its owners' clocks. The command first prints how much is left out.
             """)
 
     @Option(
@@ -139,9 +131,7 @@ struct JournalRestore: ParsableCommand {
         completion: .file())
     var from: String
 
-    @Option(
-        help: ArgumentHelp("The folder to make; if it is there, it must be empty.", valueName: "dir"),
-        completion: .directory)
+    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
     var data: String
 
     @Option(help: ArgumentHelp("Refuse a backup of any other cluster than this one.", valueName: "uuid"))
@@ -155,18 +145,14 @@ struct JournalRestore: ParsableCommand {
     var until: WallTime?
 
     @Option(
-        help: ArgumentHelp(
-            "Forget what was erased since the backup: a list that `cluster erasures` has written.", valueName: "file"),
+        help: ArgumentHelp("Erase the entities in this list from `cluster erasures`.", valueName: "file"),
         completion: .file())
     var erasures: String?
 
     @Flag(help: "Restore even if the backup lacks shards, which then start empty.")
     var partial = false
 
-    @Flag(
-        help:
-            "With --until or without: check everything, show what would come back and what would be left out, and make nothing."
-    )
+    @Flag(help: "Check the backup and show what would be restored, without creating the folder.")
     var dryRun = false
 
     @OptionGroup var output: OutputOptions
@@ -183,7 +169,7 @@ struct JournalRestore: ParsableCommand {
             found.lowercased() != cluster.lowercased()
         {
             throw CommandFailure(
-                .refused, "other-cluster", "\(from) is of cluster \(found), not of \(cluster). Nothing was made.")
+                .refused, "other-cluster", "\(from) belongs to cluster \(found), not to \(cluster). Nothing was made.")
         }
         _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
         var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list))
@@ -191,9 +177,9 @@ struct JournalRestore: ParsableCommand {
             let list = restoration.missing.prefix(8).joined(separator: ", ")
             throw CommandFailure(
                 .refused, "shards-missing",
-                "the backup lacks \(restoration.missing.count) shards, of which its node held no replica: \(list)"
-                    + "\(restoration.missing.count > 8 ? " …" : ""). Restore the backup of a node that held them all, or give "
-                    + "--partial and start those shards empty.")
+                "the backup lacks \(restoration.missing.count) shards that had no replica on its node: "
+                    + "\(list)\(restoration.missing.count > 8 ? " …" : ""). Restore the backup of a node that held "
+                    + "them all, or give --partial and start those shards empty.")
         }
         if dryRun { return show(restoration.summary) }
         // Printed before anything is removed, so that the user can still stop the command.
@@ -210,11 +196,9 @@ struct JournalRestore: ParsableCommand {
         do {
             return try JSON.decode(ErasureList.self, from: try WholeFile.read(path, bytesMax: JSON.bytesMax))
         } catch let error as JSONError {
-            throw CommandFailure.usage(
-                "\(path) is no list that `cluster erasures` has written: \(error). Nothing was made.")
+            throw CommandFailure.usage("\(path) is not a list from `cluster erasures`: \(error). Nothing was made.")
         } catch WholeFile.ReadError.unreadable(let number) {
-            throw CommandFailure.noSuchThing(
-                "\(path) cannot be read: \(errorText(number)). Nothing was made.")
+            throw CommandFailure.noSuchThing("\(path) cannot be read: \(errorText(number)). Nothing was made.")
         } catch {
             throw CommandFailure.usage("\(path) is too long for a list of erasures. Nothing was made.")
         }
@@ -230,8 +214,8 @@ struct JournalRestore: ParsableCommand {
         }
         if let ahead = summary.clockAhead, ahead > 0 {
             lines.append(
-                "\(ahead) records with a later time come back: records of an earlier time stand behind them, so a node's clock was ahead. "
-                    + "`\(Program.current.name) journal events` shows the times.")
+                "\(ahead) records with a later time are restored, as records with an earlier time follow them: "
+                    + "a node's clock was ahead. `\(Program.current.name) journal events` shows the times.")
         }
         return lines
     }
@@ -247,8 +231,8 @@ struct JournalRestore: ParsableCommand {
         }
         if let count = summary.erased {
             StandardOutput.line(
-                "\(counted(count, "entity was", "entities were")) erased since, and \(count == 1 ? "is" : "are") not there"
-            )
+                "\(counted(count, "entity was", "entities were")) erased since the backup, and "
+                    + "\(count == 1 ? "is" : "are") not restored")
         }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
         if !dryRun { StandardOutput.line("Start it with: \(Program.current.name) node --data \(data)") }

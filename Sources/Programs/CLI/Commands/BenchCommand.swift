@@ -9,19 +9,17 @@ import Synchronization
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Load a cluster from outside, and measure.",
+        abstract: "Measure a cluster's throughput and latency.",
         discussion: """
-            Every caller sends its next request when the last one is answered: increments of 1, and reads if asked for, of counters \
-            chosen at random. The counters keep what they have counted.
+            Each caller sends its next request when the last one is answered. By default, random counters are \
+            incremented by 1; the increments stay in the cluster.
 
-            A program's own entities are loaded by --kind, --command and --payload. In the payload \(BenchWork.other) stands for another of them, \
-            \(BenchWork.number) for a number that each request has for itself: \
-            bench --kind account --command transfer --payload '{"to":"\(BenchWork.other)","cents":1}'.
+            For other entities, give --kind, --command and --payload. In the payload, \(BenchWork.other) stands for \
+            another entity's id and \(BenchWork.number) for a number unique to the request:
+              bench --kind account --command transfer --payload '{"to":"\(BenchWork.other)","cents":1}'
             """)
 
-    @Option(
-        help: ArgumentHelp("Requests under way at a time. Default: 256.", valueName: "n"), transform: WholeNumber.option
-    )
+    @Option(help: ArgumentHelp("Concurrent requests. Default: 256.", valueName: "n"), transform: WholeNumber.option)
     var callers = 256
 
     @Option(
@@ -29,21 +27,21 @@ struct BenchCommand: AsyncParsableCommand {
         transform: WholeNumber.option)
     var entities = 1_000
 
-    @Option(help: "How long.")
+    @Option(help: "How long to run.")
     var seconds = Seconds(10)
 
     @Option(
-        help: ArgumentHelp("How many of a hundred requests are linearizable reads. Default: 0.", valueName: "percent"),
+        help: ArgumentHelp("The percentage of linearizable reads. Default: 0.", valueName: "percent"),
         transform: WholeNumber.option)
     var reads = 0
 
-    @Flag(help: "Each entity once, in order; ends when all have had their turn.")
+    @Flag(help: "Use each entity once, in order, and then stop.")
     var once = false
 
-    @Option(help: ArgumentHelp("What the entities are. Default: counter.", valueName: "name"))
+    @Option(help: ArgumentHelp("The entities' kind. Default: counter.", valueName: "name"))
     var kind = Counter.kind
 
-    @Option(help: ArgumentHelp("The command that they get. Default: increment.", valueName: "name"))
+    @Option(help: ArgumentHelp("The command to send. Default: increment.", valueName: "name"))
     var command = "increment"
 
     @Option(help: ArgumentHelp("The command as JSON. Default: {\"by\":1}.", valueName: "json"))
@@ -58,13 +56,12 @@ struct BenchCommand: AsyncParsableCommand {
             throw ValidationError("--entities must be from 1 to 10000000.")
         }
         guard (0...100).contains(reads) else {
-            throw ValidationError("--reads must be from 0 to 100, a share of a hundred.")
+            throw ValidationError("--reads must be from 0 to 100.")
         }
         let kinds = Program.current.kinds.map { $0.kind }
         guard kind != Counter.kind || kinds.contains(kind) else {
             throw ValidationError(
-                "say what to load by --kind, --command and --payload; this program has \(kinds.joined(separator: ", "))."
-            )
+                "give --kind, --command and --payload; this program has \(kinds.joined(separator: ", ")).")
         }
         guard reads == 0 || kind == Counter.kind else {
             throw ValidationError("--reads reads counters; leave it out with --kind \(kind).")

@@ -7,11 +7,13 @@ import HoldfastOperations
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Before a rollout: read all data with this program's code, and report what would change.",
+        abstract: "Check before a rollout that this program can read all existing data.",
         discussion: """
-            Run the new program's `check` over a node's folder, a backup, or a cluster (of which it takes a backup first). Every event is read, every \
-            state is rebuilt. Exit code 0: nothing is lost sight of, and nothing changes but what a raised version says; 1: see what it found; 74: the \
-            file itself is damaged.
+            Run the new program's `check` on a node's folder, a backup, or a cluster (of which it takes a temporary \
+            backup). It reads every event and rebuilds every state.
+
+            Exits with 0 if all data is readable and states only change in kinds with a raised version, with 1 \
+            otherwise, and with 74 if the file is damaged.
             """)
 
     @OptionGroup var source: SourceOptions
@@ -47,7 +49,8 @@ struct CheckCommand: AsyncParsableCommand {
             throw CommandFailure.corrupt("\(reader.path) is damaged; `holdfast journal verify` says what to do.")
         }
         guard isHarmful else { return }
-        throw CommandFailure(.findings, "not-ready", "this program must not be rolled out over this data as it is.")
+        throw CommandFailure(
+            .findings, "not-ready", "this program is not compatible with this data: do not roll it out.")
     }
 }
 
@@ -98,33 +101,31 @@ extension KindReview {
         func report(_ text: String) { lines.append("\(kind): \(Printable.text(text))") }
         if newest > version {
             report(
-                "version \(newest) has decided here, and this program has version \(version): it would serve nothing. Roll out version \(newest) or a newer one"
-            )
+                "version \(newest) has written events here, but this program has version \(version): it would "
+                    + "serve nothing. Roll out version \(newest) or a newer one")
         }
         for event in unreadable {
             report(
-                "\(event.count) events “\(event.name)” cannot be read, the first at revision \(event.revision) of \(event.entity): \(event.reason). Their entities "
-                    + "would be in quarantine. Say in `upcasts` how they read now")
+                "\(event.count) events “\(event.name)” cannot be read, the first at revision \(event.revision) "
+                    + "of \(event.entity): \(event.reason). Their entities would be in quarantine. Convert them in "
+                    + "`upcasts`")
         }
         if undeclared > 0 {
             report(
-                "\(undeclared) states come out otherwise, and the version is still \(version): raise it. \(undeclaredExample ?? "")"
-            )
+                "\(undeclared) states would change, but the version is still \(version): raise it. "
+                    + "\(undeclaredExample ?? "")")
         }
         if stranded > 0 {
             report(
-                "\(stranded) states of earlier versions have no events any more and are not taken on: the kind needs `upgrade` for them"
-            )
+                "\(stranded) states of earlier versions cannot be rebuilt, as their events are trimmed: the "
+                    + "kind needs `upgrade` for them")
         }
         if misled > 0 {
             report(
-                "\(misled) states are taken on by `upgrade` to something else than their events make. \(misledExample ?? "")"
-            )
+                "\(misled) states from `upgrade` differ from those rebuilt from their events. \(misledExample ?? "")")
         }
         if differing > 0 {
-            report(
-                "\(differing) states will report something else than before, as version \(version) is new: \(difference ?? "")"
-            )
+            report("\(differing) states will change, as version \(version) is new: \(difference ?? "")")
         }
         if remade > 0 { report("\(remade) of \(entities) states are rebuilt from their events at first use") }
         // States are written with a shard's first checkpoint.

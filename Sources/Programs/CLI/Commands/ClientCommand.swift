@@ -6,8 +6,9 @@ struct ClientCommand: ParsableCommand, ShowingCommand {
         commandName: "client",
         abstract: "Print a typed client of this program's entities in another language.",
         discussion: """
-            One file with nothing to install, for Python 3.11 and newer, or for Node.js 20 and newer and browsers. It talks to nodes over HTTP (--http), \
-            sends a command as often as it takes under one key, and follows feeds. Print it again when the program's kinds change.
+            One file without dependencies, for Python 3.11 or newer, or for Node.js 20 or newer and browsers. The \
+            client uses HTTP (--http), retries commands under one idempotency key, and follows feeds. Generate it \
+            again when the program's kinds change.
             """)
 
     @Argument(help: "The language.")

@@ -12,7 +12,7 @@ import HoldfastProtocol
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "See and change who is in the cluster and who owns what.",
+        abstract: "Show and change the cluster's members and shard owners.",
         subcommands: [
             ClusterStatusCommand.self, ClusterMembers.self, ClusterShards.self, ClusterWait.self, ClusterMove.self,
             ClusterRemove.self, ClusterBackup.self, ClusterFinalize.self, ClusterErasures.self,
@@ -52,8 +52,8 @@ struct ClusterShards: AsyncParsableCommand, ShowingCommand {
         commandName: "shards",
         abstract: "List the shards: their owners, their replicas, and which of them are behind.",
         discussion: """
-            REPLICAS: `1 2 3` hold the shard; `+4` is being made; `-2` is to go. The directory, which knows all this, is listed \
-            as a shard; nodes in parentheses follow it without a vote.
+            In REPLICAS, `1 2 3` are the nodes with a replica, `+4` is being added, and `-2` is being removed. The \
+            directory is listed as a shard; nodes in parentheses follow it without a vote.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -100,8 +100,8 @@ struct ClusterMove: AsyncParsableCommand {
         commandName: "move",
         abstract: "Make a node the owner of a shard.",
         discussion: """
-            The node gets a replica of the shard first if it has none, catches up, and takes over; callers are not interrupted. \
-            The choice stays until another one is made: `any` in place of a node gives it back to the cluster.
+            The node gets a replica of the shard first if it has none, catches up, and takes over; callers are not \
+            interrupted. The shard stays pinned to the node; `any` in place of a node unpins it.
             """)
 
     @Argument(help: ArgumentHelp("The shard, as in counter/7.", valueName: "shard"))
@@ -121,7 +121,7 @@ struct ClusterMove: AsyncParsableCommand {
             let group = try map.group(shard)
             guard node != "any" else {
                 _ = try await cluster.change(.unpin(group: group), timeout: end - clock.now)
-                return output.show(Moved(shard: shard), text: "\(shard) is owned by whichever node suits the cluster")
+                return output.show(Moved(shard: shard), text: "\(shard) is unpinned: the cluster chooses its owner")
             }
             let target = try map.node(node)
             _ = try await cluster.change(.move(group: group, node: target.id), timeout: end - clock.now)
@@ -137,8 +137,8 @@ struct ClusterMove: AsyncParsableCommand {
             }
             throw CommandFailure(
                 .unavailable, "timed-out",
-                "\(shard) is on its way to node \(target.id), but not there yet; it goes on. `holdfast cluster shards` shows how far it is."
-            )
+                "\(shard) is still moving to node \(target.id). The move continues; `holdfast cluster shards` "
+                    + "shows its progress.")
         }
     }
 
@@ -151,10 +151,11 @@ struct ClusterMove: AsyncParsableCommand {
 struct ClusterRemove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Empty a node and take it out of the cluster.",
+        abstract: "Move a node's shards to others and remove it from the cluster.",
         discussion: """
-            Its shards are copied to other nodes first, if there are any to take them; the node may be dead. Its number never comes \
-            back, and its journal is refused from then on: to join again, start with an empty folder.
+            The node may be down. Its shards are copied to other nodes first, if there are any to take them. Its \
+            number is never reused and its journal is refused from then on: to join again, start it with an empty \
+            folder.
             """)
 
     @Argument(help: ArgumentHelp("The node's number or name.", valueName: "node"))
@@ -182,8 +183,8 @@ struct ClusterRemove: AsyncParsableCommand {
             }
             throw CommandFailure(
                 .unavailable, "timed-out",
-                "node \(target.id) is being emptied; it goes on without this command. `holdfast cluster members` shows how far it is."
-            )
+                "node \(target.id) is still being emptied. The removal continues; `holdfast cluster members` "
+                    + "shows its progress.")
         }
     }
 
@@ -201,10 +202,10 @@ struct ClusterRemove: AsyncParsableCommand {
             separator: ", ")
         throw CommandFailure(
             .unavailable, "no-majority",
-            "node \(target.id) cannot be removed: \(names) \(stuck.count == 1 ? "has" : "have") lost the majority of the replicas (\(away) cannot be "
-                + "reached), and no change of members can be agreed on without it; nothing was done. Start those nodes again. If their disks are lost, "
-                + "make a backup of a node that is left (`journal backup`) and restore it as a new cluster (`journal restore`)."
-        )
+            "node \(target.id) cannot be removed: \(names) \(stuck.count == 1 ? "has" : "have") lost the "
+                + "majority of the replicas (\(away) cannot be reached), and a change of members needs a majority; "
+                + "nothing was done. Start those nodes again. If their disks are lost, make a backup of a node that "
+                + "is left (`journal backup`) and restore it as a new cluster (`journal restore`).")
     }
 
     private struct Removed: Encodable {
@@ -218,8 +219,9 @@ struct ClusterFinalize: AsyncParsableCommand {
         commandName: "finalize",
         abstract: "Let the cluster write this version's formats, once every member runs it.",
         discussion: """
-            After a rolling upgrade the cluster goes on writing what the older program reads, so that a node can go back to it. Finalizing ends \
-            that: every member must be up and run this version, and older programs are refused from then on.
+            After a rolling upgrade, the cluster keeps writing the older formats so that nodes can be downgraded. \
+            Finalizing ends that, and older programs are refused from then on. Every member must be up and run this \
+            version.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -239,16 +241,16 @@ struct ClusterFinalize: AsyncParsableCommand {
 struct ClusterErasures: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "erasures",
-        abstract: "Write down what was erased, so that a restored backup forgets it too.",
+        abstract: "Save the list of erasures, to apply it to a restored backup.",
         discussion: """
-            A backup from before an erasure still has what was erased since. Keep a newer list beside your backups, away from the cluster, and give \
-            it to `journal restore --erasures`.
+            An older backup still contains entities that were erased later. Keep a recent list with your backups, and \
+            pass it to `journal restore --erasures`.
 
-            The file names no entity: it has keyed hashes of their ids, and the keys. Anybody who has it can try out ids, so only its owner may read it.
+            The file has keyed hashes of the ids, and the keys. As that is enough to test guessed ids, only its owner \
+            may read it.
             """)
 
-    @Option(
-        help: ArgumentHelp("The file to write; one that is there is replaced.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("The file to write or replace.", valueName: "file"), completion: .file())
     var to: String
 
     @OptionGroup var cluster: ClusterOptions
@@ -283,7 +285,8 @@ extension ClusterOverview {
         let count = shards.count { $0.shard != "directory" }
         let timers = heldTimers.map {
             [
-                "timers       \($0.count) held since the restore, the oldest due at \($0.since): `\(Program.current.name) timers release` lets them go on"
+                "timers       \($0.count) held since the restore, the oldest due at \($0.since): "
+                    + "`\(Program.current.name) timers release` releases them"
             ]
         }
         return [
@@ -291,7 +294,7 @@ extension ClusterOverview {
             "members      \(members.count { $0.status != "removed" }), \(up) up",
             "shards       \(count), \(owned == count ? "all" : "\(owned)") with an owner",
             "coordinator  node \(coordinator)",
-            "settled      \(settled ? "yes" : "no: replicas are being made or moved, or nodes are missing")",
+            "settled      \(settled ? "yes" : "no: replicas are being created or moved, or nodes are missing")",
         ] + (timers ?? [])
     }
 

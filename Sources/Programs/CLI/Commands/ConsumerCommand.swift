@@ -6,16 +6,17 @@ import HoldfastNode
 struct ConsumerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "consumer",
-        abstract: "Readers of a kind's events whose positions the cluster keeps.",
-        discussion:
-            "The first reader under a name makes a consumer: events follow KIND --consumer NAME, or changes(as:) in Swift.",
+        abstract: "Manage consumers: readers of events whose positions the cluster stores.",
+        discussion: """
+            A consumer is created by its first reader: events follow KIND --consumer NAME, or changes(as:) in Swift.
+            """,
         subcommands: [ConsumerList.self, ConsumerReset.self, ConsumerDelete.self])
 }
 
 struct ConsumerList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List the consumers, each with its kind, how many entries of the log it is behind, and who reads.")
+        abstract: "List the consumers with their kind, lag in log entries, and reader.")
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
@@ -41,14 +42,13 @@ struct ConsumerList: AsyncParsableCommand, ShowingCommand {
 struct ConsumerReset: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reset",
-        abstract: "Have a consumer go on elsewhere in its feed.",
+        abstract: "Move a consumer to another position in its feed.",
         discussion: "A running reader stops with an error. Start it again.")
 
     @Argument(help: "The consumer's name.")
     var name: String
 
-    @Option(
-        help: ArgumentHelp("A position as events follow --json shows them, or oldest, or now.", valueName: "position"))
+    @Option(help: ArgumentHelp("A position from events follow --json, or oldest, or now.", valueName: "position"))
     var to: String
 
     @OptionGroup var cluster: ClusterOptions
@@ -66,8 +66,8 @@ struct ConsumerReset: AsyncParsableCommand {
 struct ConsumerDelete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete",
-        abstract: "Forget a consumer and its position.",
-        discussion: "The next reader under the name begins as a new one.")
+        abstract: "Delete a consumer and its position.",
+        discussion: "The next reader with this name creates a new consumer.")
 
     @Argument(help: "The consumer's name.")
     var name: String

@@ -7,7 +7,7 @@ import HoldfastPrimitives
 struct CounterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "counter",
-        abstract: "Count with the built-in entity kind.",
+        abstract: "Increment and read the built-in counters.",
         subcommands: [CounterIncrement.self, CounterGet.self])
 }
 
@@ -16,8 +16,8 @@ struct CounterIncrement: AsyncParsableCommand {
         commandName: "increment",
         abstract: "Add to a counter and print its new value.",
         discussion: """
-            The increment has a request id. Sent again with the same one, also by another process, it counts once, and prints what \
-            it printed first. An id is remembered for at least ten minutes, and for as long as it is among the last 100,000 of its shard.
+            An increment that is repeated with the same --request-id counts once, and prints its first result. Ids \
+            are remembered for at least ten minutes, and as long as they are among the last 100,000 of their shard.
             """)
 
     @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
@@ -29,9 +29,7 @@ struct CounterIncrement: AsyncParsableCommand {
         transform: WholeNumber.option)
     var by: Int64 = 1
 
-    @Option(
-        help: ArgumentHelp(
-            "Any text of 1 to 255 bytes that names this very increment; made up without it.", valueName: "id"))
+    @Option(help: ArgumentHelp("An id of 1 to 255 bytes for safe retries. Default: a random one.", valueName: "id"))
     var requestID: String?
 
     @OptionGroup var expectation: Expectation
@@ -70,12 +68,12 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
         abstract: "Print a counter's value.",
-        discussion: "A counter that nobody has touched is 0.")
+        discussion: "A counter without events is 0.")
 
     @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
-    @Option(help: "linearizable: every increment answered before; local: what one replica has applied, possibly old.")
+    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
     var consistency = ReadConsistency.linearizable
 
     @OptionGroup var cluster: ClusterOptions

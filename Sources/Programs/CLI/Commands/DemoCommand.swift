@@ -12,22 +12,20 @@ import Logging
 struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",
-        abstract: "See a cluster form, count, lose a node, and go on.",
+        abstract: "Watch a cluster form, count, and survive the loss of a node.",
         discussion: """
-            Starts real nodes on free ports of 127.0.0.1, in a temporary folder that stays there to be looked into. Ends them all at \
-            the end, and also if it is interrupted.
+            Starts nodes on free ports of 127.0.0.1, and stops them at the end or when interrupted. Their folder is \
+            kept.
             """)
 
-    @Option(
-        help: ArgumentHelp(
-            "Where to keep journals and logs. Default: a new folder under the temporary one.", valueName: "dir"))
+    @Option(help: ArgumentHelp("Where to keep journals and logs. Default: a new temporary folder.", valueName: "dir"))
     var folder: String?
 
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
         if let folder, let content = try? FileManager.default.contentsOfDirectory(atPath: folder), !content.isEmpty {
-            throw ValidationError("\(folder) is not empty; the demo starts from nothing.")
+            throw ValidationError("\(folder) is not empty; the demo needs an empty folder.")
         }
     }
 
@@ -193,7 +191,7 @@ package actor DemoNodes {
     /// `kill -9`; returns the process's number once it is gone.
     package func kill(_ name: String) async throws -> Int32 {
         guard let node = nodes.first(where: { $0.launch.name == name }) else {
-            throw ChildError("there is no node \(name) to be killed")
+            throw ChildError("there is no node \(name) to kill")
         }
         node.kill()
         _ = await node.waitForExit()
@@ -242,6 +240,6 @@ extension Cluster {
             }
             try await clock.sleep(for: .milliseconds(50))
         } while clock.now < end
-        throw CommandFailure(.unavailable, "demo", "nobody owns \(id)")
+        throw CommandFailure(.unavailable, "demo", "the shard of \(id) has no owner")
     }
 }

@@ -7,10 +7,10 @@ import HoldfastProcesses
 struct DevCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dev",
-        abstract: "Run a local cluster of this program that follows its sources.",
+        abstract: "Run a local cluster that restarts when the sources change.",
         discussion: """
-            Each node has HTTP and a dashboard. When a file under Sources is saved, the program is built with `swift build`, and the nodes are restarted one by \
-            one: what they hold stays, and callers go on. What does not build changes nothing. Ctrl-C ends it all.
+            Each node serves HTTP and a dashboard. When a file under Sources is saved, `swift build` runs and the \
+            nodes restart one by one, keeping their data. If the build fails, they keep running. Ctrl-C stops them.
             """)
 
     private static let nodesMax = 9
@@ -19,14 +19,12 @@ struct DevCommand: AsyncParsableCommand {
     var nodes = 3
 
     @Option(
-        help: ArgumentHelp(
-            "Where to keep journals and logs, for the next time as well. Default: a folder that is deleted in the end.",
-            valueName: "dir"),
+        help: ArgumentHelp("Where to keep journals and logs. Default: a temporary folder.", valueName: "dir"),
         completion: .directory)
     var data: String?
 
     @Option(
-        help: "Where the first node listens on 127.0.0.1; the others have the next ports, and HTTP has those 80 above.",
+        help: "The first node's port. The others use the next ports; HTTP ports are 80 higher.",
         transform: WholeNumber.option)
     var port = 7_400
 
@@ -43,7 +41,8 @@ struct DevCommand: AsyncParsableCommand {
         for port in (port..<port + nodes).flatMap({ [$0, $0 + DevNodes.httpOffset] }) where !FreePorts.isFree(port) {
             throw CommandFailure(
                 .unavailable, "port-in-use",
-                "port \(port) of 127.0.0.1 is in use: end what listens there, or name other ones with --port")
+                "port \(port) of 127.0.0.1 is in use: stop the program that listens there, or choose other "
+                    + "ports with --port")
         }
         let program = Program.current.name
         let temporary =
@@ -104,7 +103,7 @@ private struct DevRun: Sendable {
             // If files changed during the build, build again first.
             guard isBuilt, package.sources == sources else { continue }
             if running != nil, running == package.program {
-                output.show("The program is the same: the nodes go on.", StepReport(step: "same"))
+                output.show("The program has not changed: the nodes keep running.", StepReport(step: "same"))
             } else {
                 running = try await restart() ? package.program : nil
             }
@@ -116,10 +115,11 @@ private struct DevRun: Sendable {
         let serve =
             dashboards.count == 1 ? "A node of \(program) serves" : "\(dashboards.count) nodes of \(program) serve"
         let watch =
-            package.map { "Save a file in \($0.folder)/Sources, and they run it." }
-            ?? "\(program) lies in no package: there are no sources to follow."
+            package.map { "Save a file in \($0.folder)/Sources to rebuild and restart them." }
+            ?? "\(program) is not in a package, so no sources are watched."
         output.show(
-            "\(serve), with a dashboard at \(dashboards.joined(separator: " "))\nJournals and logs: \(folder)\n\(watch) Ctrl-C ends it all.",
+            "\(serve), with a dashboard at \(dashboards.joined(separator: " "))\nJournals and logs: "
+                + "\(folder)\n\(watch) Ctrl-C stops the nodes.",
             StepReport(step: "ready", dashboards: dashboards, processes: await nodes.processes, folder: folder))
     }
 
@@ -253,7 +253,8 @@ private actor DevNodes {
             let end = "\(node.launch.name) has ended with \(exit)"
             guard node.isReady else {
                 return
-                    "\(end) before it served. It is started again after the next build. The end of its log:\n\(node.endOfLog())"
+                    "\(end) before it served. It is started again after the next build. The end of its "
+                    + "log:\n\(node.endOfLog())"
             }
             do { try startAgain(position) } catch { return "\(end), and does not start again: \(error)" }
             return "\(end), and is started again. The end of its log:\n\(node.endOfLog())"

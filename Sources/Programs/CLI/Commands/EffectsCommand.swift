@@ -5,7 +5,7 @@ import HoldfastNode
 struct EffectsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "effects",
-        abstract: "What runs the effects that entities ask for, and have it wait.",
+        abstract: "List, pause and resume the handlers of effects.",
         subcommands: [EffectsList.self, EffectsPause.self, EffectsResume.self])
 }
 
@@ -36,8 +36,8 @@ struct EffectsList: AsyncParsableCommand, ShowingCommand {
 struct EffectsPause: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pause",
-        abstract: "Have the effects of a handler wait, on every node and over restarts, until they are resumed.",
-        discussion: "Nothing is lost or parked. What is being done at the moment comes to its end.")
+        abstract: "Pause a handler on all nodes, also across restarts.",
+        discussion: "Nothing is lost or parked. Running effects finish.")
 
     @OptionGroup var handler: HandlerName
     @OptionGroup var cluster: ClusterOptions
@@ -48,7 +48,7 @@ struct EffectsPause: AsyncParsableCommand {
 
 struct EffectsResume: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "resume", abstract: "Have the effects of a paused handler done again.")
+        commandName: "resume", abstract: "Resume a paused handler.")
 
     @OptionGroup var handler: HandlerName
     @OptionGroup var cluster: ClusterOptions
@@ -58,7 +58,7 @@ struct EffectsResume: AsyncParsableCommand {
 }
 
 struct HandlerName: ParsableArguments {
-    @Argument(help: ArgumentHelp("As effects list shows it.", valueName: "handler"))
+    @Argument(help: ArgumentHelp("The handler's name, from effects list.", valueName: "handler"))
     var name: String
 
     func setPaused(_ isPaused: Bool, _ options: ClusterOptions, _ output: OutputOptions) async throws {

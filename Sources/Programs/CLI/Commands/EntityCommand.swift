@@ -10,7 +10,7 @@ import HoldfastProtocol
 struct EntityGroup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "entity",
-        abstract: "Send a command to an entity of any kind, ask it, or read its state, as JSON; list those there are.",
+        abstract: "Send commands and queries to entities; read, list and erase them.",
         subcommands: [
             EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityTimers.self, EntityRemake.self,
             EntityErase.self,
@@ -22,9 +22,10 @@ struct EntitySend: AsyncParsableCommand {
         commandName: "send",
         abstract: "Send an entity a command and print its reply.",
         discussion: """
-            For example: entity send counter alice increment '{"by": 10}'. The command has a request id. Sent again with the same one, also by \
-            another process, it takes effect once, and its first reply is printed. An id is remembered for at least ten minutes, and for as long as \
-            it is among the last 100,000 of its shard.
+            For example: entity send counter alice increment '{"by": 10}'
+
+            A command that is repeated with the same --request-id takes effect once, and prints its first reply. Ids \
+            are remembered for at least ten minutes, and as long as they are among the last 100,000 of their shard.
             """)
 
     @OptionGroup var entity: EntityArguments
@@ -35,9 +36,7 @@ struct EntitySend: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The command as JSON.", valueName: "json"))
     var payload = "{}"
 
-    @Option(
-        help: ArgumentHelp(
-            "Any text of 1 to 255 bytes that names this very command; made up without it.", valueName: "id"))
+    @Option(help: ArgumentHelp("An id of 1 to 255 bytes for safe retries. Default: a random one.", valueName: "id"))
     var requestID: String?
 
     @OptionGroup var expectation: Expectation
@@ -69,7 +68,7 @@ struct EntitySend: AsyncParsableCommand {
 struct EntityAsk: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "ask",
-        abstract: "Ask an entity a query and print its reply.",
+        abstract: "Send an entity a query and print its reply.",
         discussion: "For example: entity ask counter alice balance. A query changes nothing and is never recorded.")
 
     @OptionGroup var entity: EntityArguments
@@ -80,7 +79,7 @@ struct EntityAsk: AsyncParsableCommand, ShowingCommand {
     @Argument(help: ArgumentHelp("The query as JSON.", valueName: "json"))
     var payload = "{}"
 
-    @Option(help: "linearizable: everything answered before; local: what one replica has applied, possibly old.")
+    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
     var consistency = ReadConsistency.linearizable
 
     @OptionGroup var cluster: ClusterOptions
@@ -108,11 +107,11 @@ struct EntityGet: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
         abstract: "Print an entity's state.",
-        discussion: "An entity that nobody has touched has its kind's first state, at revision 0.")
+        discussion: "An entity without events has its initial state, at revision 0.")
 
     @OptionGroup var entity: EntityArguments
 
-    @Option(help: "linearizable: everything answered before; local: what one replica has applied, possibly old.")
+    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
     var consistency = ReadConsistency.linearizable
 
     @OptionGroup var cluster: ClusterOptions
@@ -138,10 +137,11 @@ struct EntityGet: AsyncParsableCommand, ShowingCommand {
 struct EntityListing: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List the entities of a kind that something has happened to.",
+        abstract: "List the entities of a kind that have events.",
         discussion: """
-            One a line, with tabs between: id, revision, state. They come shard by shard, each as fresh as its shard, and in a shard by the bytes of \
-            their ids. For example: entity list account --where "state->>'balance' < 10".
+            Prints id, revision and state, separated by tabs. The list is read shard by shard, not as of one moment, \
+            and ordered by the ids' bytes within a shard. For example:
+              entity list account --where "state->>'balance' < 10"
             """)
 
     @Argument(help: "The entities' kind, as in counter.")
@@ -156,10 +156,11 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
     )
     var condition = ""
 
-    @Option(help: ArgumentHelp("Entities at most; all without it.", valueName: "n"), transform: WholeNumber.option)
+    @Option(
+        help: ArgumentHelp("The most entities to list. Default: all.", valueName: "n"), transform: WholeNumber.option)
     var limit: Int?
 
-    @Option(help: ArgumentHelp("Go on where a list with --limit ended: what it gave as next.", valueName: "cursor"))
+    @Option(help: ArgumentHelp("Continue from the cursor that a list with --limit printed.", valueName: "cursor"))
     var after: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -217,11 +218,11 @@ struct EntityTimers: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "timers",
         abstract: "List an entity's timers, or cancel one.",
-        discussion: "One a line, with tabs between: name, when it is due, the command that it sends.")
+        discussion: "Prints name, due time and command, separated by tabs.")
 
     @OptionGroup var entity: EntityArguments
 
-    @Option(help: ArgumentHelp("Take back the timer of this name.", valueName: "name"))
+    @Option(help: ArgumentHelp("Cancel the timer with this name.", valueName: "name"))
     var cancel: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -243,16 +244,16 @@ struct EntityTimers: AsyncParsableCommand {
 struct EntityRemake: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remake",
-        abstract: "Make the states of a kind, or of one entity, again from their events, on every node.",
+        abstract: "Rebuild the states of a kind, or of one entity, from their events.",
         discussion: """
-            For a state that is wrong while its events are right: the way out of a quarantine whose cause was the state. Events are not changed. An entity \
-            whose events are trimmed keeps its state.
+            Runs on every node. Use it when states are wrong but their events are right; it also ends a quarantine \
+            that a state has caused. Events are not changed. An entity whose events are trimmed keeps its state.
             """)
 
     @Argument(help: "The entity's kind, as in counter.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity. Without it: all of the kind.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity. Default: all of the kind.", valueName: "id"))
     var id: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -265,8 +266,8 @@ struct EntityRemake: AsyncParsableCommand {
         guard !output.json else { return StandardOutput.json(document) }
         let nodes = document.nodes.map { "\($0)" }.joined(separator: " ")
         StandardOutput.line(
-            "\(counted(document.entities, "state", "states")) made again on \(document.nodes.count == 1 ? "node" : "nodes") \(nodes)"
-        )
+            "\(counted(document.entities, "state", "states")) rebuilt on "
+                + "\(document.nodes.count == 1 ? "node" : "nodes") \(nodes)")
         for pending in document.pending {
             StandardOutput.line("node \(pending.node) \(Printable.text(pending.reason))")
         }
@@ -276,18 +277,19 @@ struct EntityRemake: AsyncParsableCommand {
 struct EntityErase: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "erase",
-        abstract: "Forget an entity everywhere: its state, its events, its id.",
+        abstract: "Erase an entity's state, events and id on all nodes.",
         discussion: """
-            Afterwards it is as if nobody had touched it; its revisions go on, so that nobody takes it for the old one. What other entities' events say of \
-            it stays, as do backups made before. Nodes that are away wipe their journals when they are back: the receipt says which.
+            The entity returns to its initial state, but its revisions continue. Events of other entities that \
+            mention it, and older backups, are not changed. Nodes that are down erase it when they return; the output \
+            lists them.
             """)
 
     @OptionGroup var entity: EntityArguments
 
-    @Flag(help: "Do it. Without this nothing happens.")
+    @Flag(help: "Confirm; this cannot be undone.")
     var yes = false
 
-    @Flag(help: "Wait until nothing of it is left on any node.")
+    @Flag(help: "Wait until every node has erased it.")
     var wait = false
 
     @OptionGroup var cluster: ClusterOptions
@@ -295,8 +297,7 @@ struct EntityErase: AsyncParsableCommand {
 
     func validate() throws {
         guard yes else {
-            throw ValidationError(
-                "what is erased cannot be brought back; add --yes to erase \(entity.kind)/\(entity.id).")
+            throw ValidationError("erasing cannot be undone; add --yes to erase \(entity.kind)/\(entity.id).")
         }
     }
 
@@ -319,7 +320,7 @@ struct EntityErase: AsyncParsableCommand {
         guard !wait || document.pending.isEmpty else {
             throw CommandFailure(
                 .unavailable, "timed-out",
-                "it is erased, and some journals are not clean yet; they will be when their nodes are back.")
+                "the entity is erased, but some journals still contain it until their nodes return.")
         }
     }
 }
@@ -338,7 +339,7 @@ struct Expectation: ParsableArguments {
     @Option(
         name: .customLong("if-revision"),
         help: ArgumentHelp(
-            "Only if the entity is at this revision: if it has moved on, nothing happens, and the exit code is 65.",
+            "Refuse the command (exit code 65) unless the entity is at this revision.",
             valueName: "revision"),
         transform: WholeNumber.option)
     var revision: UInt64?
@@ -394,7 +395,7 @@ struct RawEntity {
     ) {
         // An empty name asks for the state, and a payload with a question mark has the members of a URL.
         guard !name.isEmpty, !payload.hasPrefix("?") else {
-            throw CommandFailure.usage("a query has a name, and JSON or nothing behind it")
+            throw CommandFailure.usage("a query needs a name, optionally followed by JSON")
         }
         return try await read(name, Array(payload.utf8), consistency)
     }
@@ -408,7 +409,7 @@ struct RawEntity {
         case .answered(let answered): return (answered.value, answered.revision)
         case .failed(let failure): throw CommandFailure(failure.failure)
         case .committed, .refused, .document:
-            throw CommandFailure(Failure(.unreadableReply, "the node answered something else"))
+            throw CommandFailure(Failure(.unreadableReply, "the node sent an unexpected reply"))
         }
     }
 }

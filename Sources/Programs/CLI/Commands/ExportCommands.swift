@@ -8,10 +8,10 @@ import HoldfastProcesses
 struct JournalExport: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Write everything that a journal or a backup holds of the entities as JSON lines.",
+        abstract: "Export a journal or a backup as JSON lines.",
         discussion: """
-            One entry a line, with its shard, index and time; `docs/reference/journal-format.md` describes the lines. A running node's export is as of one \
-            moment. `holdfast journal import` makes a new cluster of it.
+            One entry a line, with its shard, index and time; `docs/reference/journal-format.md` describes the lines. \
+            A running node's export is as of one moment. `holdfast journal import` creates a new cluster from it.
             """)
 
     @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
@@ -20,8 +20,7 @@ struct JournalExport: ParsableCommand {
     @Option(help: ArgumentHelp("The backup of a node or a cluster.", valueName: "path"), completion: .file())
     var from: String?
 
-    @Option(
-        help: ArgumentHelp("The file to make. Without it, standard output.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("The file to create. Default: standard output.", valueName: "file"), completion: .file())
     var to: String?
 
     @OptionGroup var output: OutputOptions
@@ -55,18 +54,16 @@ struct JournalExport: ParsableCommand {
 struct JournalImport: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Make a new node's folder from an export.",
+        abstract: "Create a node's folder from an export.",
         discussion: """
-            As with a restore, the node that starts on the folder is a cluster of one, with a UUID of its own. A line that cannot be used is \
-            named by its number, and then nothing is made.
+            The node that starts on the folder forms a new cluster with a new UUID. If a line is invalid, its number \
+            is reported and nothing is created.
             """)
 
-    @Option(help: ArgumentHelp("The export. Without it, standard input.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("The export. Default: standard input.", valueName: "file"), completion: .file())
     var from: String?
 
-    @Option(
-        help: ArgumentHelp("The folder to make; if it is there, it must be empty.", valueName: "dir"),
-        completion: .directory)
+    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
     var data: String
 
     @OptionGroup var output: OutputOptions
@@ -118,8 +115,7 @@ final class LineSink {
         self.target = target
         draft = target + "." + Drafts.name(for: "export")
         guard !FileManager.default.fileExists(atPath: target) else {
-            throw CommandFailure.cannotWrite(
-                "there is a file \(path) already, and an export replaces none. Name another one.")
+            throw CommandFailure.cannotWrite("\(path) already exists. Name another one.")
         }
         Drafts.add(draft)
         file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)

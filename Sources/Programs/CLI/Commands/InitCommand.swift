@@ -7,18 +7,18 @@ import HoldfastStarter
 struct InitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",
-        abstract: "Make a package with an entity of your own, its tests, and what runs it.",
+        abstract: "Create a package with an example entity and its tests.",
         discussion: """
-            The package is a program with the commands of this one, for its own entities. tools/try in it builds it and runs three nodes with a \
-            dashboard; `swift test` runs its tests, also under kill -9.
+            The package builds a program with Holdfast's commands for its own entities. Its tools/try runs three \
+            nodes with a dashboard, and `swift test` runs its tests, including a crash test.
             """)
 
-    @Argument(help: "What the program is called, and the folder to make: letters, digits, - and _.")
+    @Argument(help: "The name of the program and its folder: letters, digits, - and _.")
     var name: String
 
     @Option(
         help: ArgumentHelp(
-            "Where the package finds Holdfast: a checkout, or the URL of a repository, whose main branch is used. Default: the checkout that this program was built in.",
+            "Holdfast's checkout or repository (main branch). Default: where this program was built.",
             valueName: "path|url"),
         completion: .directory)
     var holdfast: String?
@@ -42,7 +42,7 @@ struct InitCommand: ParsableCommand {
     static func write(_ starter: Starter, to path: String) throws {
         if let content = try? FileManager.default.contentsOfDirectory(atPath: path), !content.isEmpty {
             throw CommandFailure.usage(
-                "the folder \(path) is there and not empty: nothing was written. Choose another name, or empty it")
+                "the folder \(path) is not empty: nothing was written. Choose another name, or empty it")
         }
         try NewFolder(path, for: "package").fill { folder in
             for file in starter.files { try write(file, in: folder.draft) }
@@ -74,8 +74,8 @@ struct InitCommand: ParsableCommand {
         guard let holdfast else {
             guard let checkout = Self.checkout(above: ownExecutable()) else {
                 throw .usage(
-                    "--holdfast is missing: name a checkout of Holdfast, or the URL of its repository. This program was not built in one"
-                )
+                    "--holdfast is missing: name a checkout of Holdfast, or the URL of its repository. This "
+                        + "program was not built in one")
             }
             return .checkout(checkout)
         }
@@ -84,7 +84,7 @@ struct InitCommand: ParsableCommand {
         let path = URL(fileURLWithPath: holdfast).standardizedFileURL.path
         guard Self.isCheckout(path) else {
             throw .usage(
-                "--holdfast \(holdfast) is no checkout of Holdfast: there is no Package.swift with its products")
+                "there is no checkout of Holdfast at \(holdfast): it has no Package.swift with Holdfast's products")
         }
         return .checkout(path)
     }

@@ -12,9 +12,11 @@ import HoldfastShards
 struct JournalCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "journal",
-        abstract: "Look into a node's journal, check it, copy it, bring it back.",
-        discussion:
-            "`status`, `events`, `verify`, `backup`, `export` and `retention` work beside a running node as well as without one, and change nothing.",
+        abstract: "Inspect, verify, back up and restore a node's journal.",
+        discussion: """
+            `status`, `events`, `verify`, `backup`, `export` and `retention` only read the journal, so the node may \
+            be running.
+            """,
         subcommands: [
             JournalStatus.self, JournalEvents.self, JournalVerify.self, JournalBackup.self, JournalRestore.self,
             JournalExport.self,
@@ -31,7 +33,7 @@ struct JournalOption: ParsableArguments {
 struct JournalStatus: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show whose file it is and how far each shard's log goes.",
+        abstract: "Show the journal's node and cluster, and the extent of each shard's log.",
         discussion: "COMMITTED is at most a second behind a running node; entities are stored as of CHECKPOINT.")
 
     @OptionGroup var journal: JournalOption
@@ -101,24 +103,19 @@ struct JournalEvents: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
         abstract: "List the committed events, in the order in which this node wrote them.",
-        discussion:
-            "One event a line: when, which entity, its revision, and the event. The cluster's own events are those of `directory`."
-    )
+        discussion: "Prints time, entity, revision and event. The cluster's own events appear as `directory`.")
 
     @Option(help: ArgumentHelp("Only this entity's events: its id, or KIND/ID.", valueName: "entity"))
     var entity: String?
 
-    @Flag(
-        help:
-            "With --entity: print where its rows lie, with commas between, for SELECT … FROM events WHERE position IN (…)."
-    )
+    @Flag(help: "With --entity: print its rows' positions, for SELECT … FROM events WHERE position IN (…).")
     var positions = false
 
     @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard !positions || entity != nil else { throw ValidationError("--positions is of one entity: give --entity.") }
+        guard !positions || entity != nil else { throw ValidationError("--positions needs --entity.") }
     }
 
     func run() throws {
@@ -157,15 +154,16 @@ struct JournalEvents: ParsableCommand, ShowingCommand {
 struct JournalRetention: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "retention",
-        abstract: "Show how much history each shard holds, and what keeping less would give up.",
+        abstract: "Show how much history each shard has, and how much --retain would delete.",
         discussion: """
-            By default a node keeps the whole history. `holdfast node --retain N` keeps N entries of each shard before its newest checkpoint. Older \
-            entries are deleted once a majority of the shard's replicas has a checkpoint that includes them. Entities' states, request ids and \
-            revisions stay, their older events do not. `holdfast journal compact` then makes the file smaller.
+            By default a node keeps the whole history. `holdfast node --retain N` keeps N entries of each shard \
+            before its newest checkpoint. Older entries are deleted once a majority of the shard's replicas has a \
+            checkpoint that includes them. Entities' states, request ids and revisions stay, their older events do \
+            not. `holdfast journal compact` then makes the file smaller.
             """)
 
     @Option(
-        help: ArgumentHelp("Count what this many entries kept would give up.", valueName: "n"),
+        help: ArgumentHelp("Count the entries that --retain N would delete.", valueName: "n"),
         transform: WholeNumber.option)
     var keep: UInt64?
 
@@ -189,8 +187,8 @@ struct JournalRetention: ParsableCommand, ShowingCommand {
         table.print()
         StandardOutput.line("")
         StandardOutput.line(
-            "The file has \(ProgressBar.grouped(Int64(space.bytes >> 20))) MiB, of which \(ProgressBar.grouped(Int64(space.freeBytes >> 20))) MiB are free for use."
-        )
+            "The file has \(ProgressBar.grouped(Int64(space.bytes >> 20))) MiB, of which "
+                + "\(ProgressBar.grouped(Int64(space.freeBytes >> 20))) MiB are free for use.")
     }
 
     private struct Line: Encodable {
@@ -221,9 +219,9 @@ struct JournalCompact: ParsableCommand {
         commandName: "compact",
         abstract: "Rewrite a stopped node's journal without the space of deleted rows.",
         discussion: """
-            The new file is verified before it takes the old one's place; until then nothing is changed. Needs as much free space as the new \
-            file takes. Worth it after entries were given up (`holdfast node --retain`) or many shards moved away: a node uses that space \
-            again by itself.
+            The new file is verified before it replaces the old one, so the disk needs room for both. Use it to \
+            return space to the file system after trimming (`holdfast node --retain`) or after many shards have moved \
+            away. A node reuses that space without it.
             """)
 
     @OptionGroup var journal: JournalOption
@@ -255,21 +253,20 @@ struct JournalCompact: ParsableCommand {
 struct JournalVerify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Read a journal, a backup, or the journals of a whole cluster, and take every checksum again.",
+        abstract: "Verify a journal, a backup, or all journals of a cluster.",
         discussion: """
-            With --data a node's journal, with --from a backup; the states of this program's kinds, which the view entity_states shows, are also rebuilt \
-            from their events and compared. With --connect every node of a running cluster reads its own journal, and each shard's replicas \
-            are compared at an index that all of them have. The first difference is named. So are entities of which the replicas have made different states; for \
-            that each shard gets one more entry.
+            With --data or --from, all checksums are recomputed, and the states of this program's kinds are rebuilt \
+            from their events and compared with the stored ones.
 
-            Exit code 74 if anything is wrong, 1 with --connect; 69 if nothing is wrong but a node could not be asked. `holdfast node repair` brings a damaged \
-            node back from the others.
+            With --connect, every node reads its own journal, and the replicas of each shard are compared. The first \
+            differing entry is reported, as are entities with different states. Comparing states appends an entry to \
+            each shard.
+
+            Exits with 74 for damage (1 with --connect), and with 69 if a node could not be checked. `holdfast node \
+            repair` replaces a damaged node from its peers.
             """)
 
-    @Flag(
-        help:
-            "With --connect: compare the newest entries' checksums only, which cover all before them, and read no more."
-    )
+    @Flag(help: "With --connect: only compare the last checksums, without reading older entries.")
     var quick = false
 
     @OptionGroup var source: SourceOptions
@@ -297,7 +294,7 @@ struct JournalVerify: AsyncParsableCommand {
             try source.verify(replaying: Verification.kinds, progress: $0.show)
         }
         output.show(
-            VerificationReport(found, path: source.path), text: "sound, and as its manifest says: \(found.text)")
+            VerificationReport(found, path: source.path), text: "sound, and matches its manifest: \(found.text)")
     }
 
     private func verify(_ reader: JournalReader) throws {
@@ -315,8 +312,8 @@ struct JournalVerify: AsyncParsableCommand {
                 "\(found.isCut ? "more than " : "")\(counted(found.problems.count, "problem", "problems"))"
             throw CommandFailure.corrupt(
                 source.data.map {
-                    "\(reader.path) is damaged: \(count). Stop the node and bring it back from the others: "
-                        + "holdfast node repair --data \($0) --seed HOST:PORT. Without other nodes, restore a backup."
+                    "\(reader.path) is damaged: \(count). Stop the node and repair it from its peers: holdfast "
+                        + "node repair --data \($0) --seed HOST:PORT. Without other nodes, restore a backup."
                 } ?? "\(reader.path) is damaged: \(count). Use another backup.")
         }
     }
@@ -367,14 +364,14 @@ extension ClusterVerification.Report {
     func print() {
         for problem in problems { StandardOutput.line(problem) }
         for entity in differing {
-            StandardOutput.line("the replicas have made different states of \(Printable.text(entity))")
+            StandardOutput.line("the replicas have different states of \(Printable.text(entity))")
         }
         for item in unchecked { StandardOutput.line("not checked: \(item)") }
         guard sound else { return }
         let entries = shards.reduce(UInt64(0)) { $0 &+ $1.index }
         StandardOutput.line(
-            "sound: \(shards.count) groups, \(entries) entries\(states > 0 ? ", \(states) states" : ""), equal on all nodes that were asked"
-        )
+            "sound: \(shards.count) groups, \(entries) entries\(states > 0 ? ", \(states) states" : ""), equal "
+                + "on all nodes that were asked")
     }
 
 }

@@ -6,18 +6,17 @@ import HoldfastNode
 struct KindsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kinds",
-        abstract: "Show which version of each kind's code runs and serves where, and have one serve.",
+        abstract: "Show and activate versions of entity kinds.",
         subcommands: [KindsList.self, KindsActivate.self], defaultSubcommand: KindsList.self)
 }
 
 struct KindsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "Show which version of each kind's code runs on which node, and serves which shards.",
+        abstract: "Show each kind's version on every node and shard.",
         discussion: """
-            Until a majority of a shard's nodes run a newer version, the old one goes on; then the newer one does, and older code decides and answers \
-            nothing there any more. Entities in quarantine have what the running code cannot read; they are listed with the reason once somebody has \
-            asked for them.
+            The old version serves a shard until a majority of the shard's nodes run a newer one. Entities that the \
+            running code cannot read are quarantined; they are listed with the reason after their first use.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -61,11 +60,11 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
 struct KindsActivate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "activate",
-        abstract: "Have a version of a kind's code serve its shards before most of their nodes run it.",
+        abstract: "Activate a version of a kind before a majority of nodes run it.",
         discussion: """
-            A rollout does this by itself once a majority of a shard's nodes run the new version. Do it by hand to go on while some nodes cannot be upgraded. \
-            Afterwards only nodes with that version, or a newer one, answer for the kind; there is no way back to an older one. If all of them are down, \
-            its commands and reads are refused until one is back.
+            A version is activated automatically once a majority of a shard's nodes run it. Use this command if some \
+            nodes cannot be upgraded. It cannot be undone: only nodes with this version or a newer one serve the \
+            kind, and while all of them are down, its commands and reads are refused.
             """)
 
     @Argument(help: "The kind, as in order.")

@@ -8,23 +8,24 @@ import HoldfastProtocol
 struct OutboxCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "outbox",
-        abstract: "Messages between entities and effects on their way, and those that wait for a person.",
+        abstract: "List, retry and drop undelivered messages and effects.",
         subcommands: [OutboxList.self, OutboxRetry.self, OutboxDrop.self])
 }
 
 struct OutboxList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List what the shards have still to deliver or have done.",
+        abstract: "List undelivered messages and effects.",
         discussion: """
-            One a line, with tabs between: id, entity, what it is, failed attempts, why it waits for a person, if it does, and why the last attempt \
-            failed. What is delivered at once is never seen here. The key of an effect, such as a webhook's webhook-id, begins with its id.
+            Prints id, entity, message or effect, failed attempts, the reason if it is parked, and the last error, \
+            separated by tabs. Items that are delivered at once do not appear. An effect's key, such as a webhook's \
+            webhook-id, begins with its id.
             """)
 
-    @Flag(help: "Only what waits for a person: outbox retry, or drop.")
+    @Flag(help: "Only parked items, which need outbox retry or drop.")
     var parked = false
 
-    @Option(help: ArgumentHelp("Only of entities of this kind. Default: of every kind.", valueName: "kind"))
+    @Option(help: ArgumentHelp("Only items from entities of this kind.", valueName: "kind"))
     var kind: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -58,18 +59,16 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
 
 struct OutboxRetry: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "retry", abstract: "Try again what waits for a person.",
-        discussion:
-            "Give one id, or choose many with --all, --kind and --handler. Items that are retried by themselves are not touched."
-    )
+        commandName: "retry", abstract: "Retry parked messages and effects.",
+        discussion: "Give one id, or select parked items with --all, --kind and --handler.")
 
-    @Argument(help: ArgumentHelp("As outbox list shows it: account/3-17.", valueName: "id"))
+    @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
     var id: String?
 
-    @Flag(help: "Everything that waits for a person.")
+    @Flag(help: "All parked items.")
     var all = false
 
-    @Option(help: ArgumentHelp("Everything from entities of this kind.", valueName: "kind"))
+    @Option(help: ArgumentHelp("Parked items from entities of this kind.", valueName: "kind"))
     var kind: String?
 
     @Option(help: ArgumentHelp("Only effects of this handler, as effects list shows it.", valueName: "handler"))
@@ -83,7 +82,7 @@ struct OutboxRetry: AsyncParsableCommand {
         guard (id == nil) == isForMany else {
             throw ValidationError(
                 isForMany
-                    ? "an id names one item: leave it out, or --all, --kind and --handler."
+                    ? "an id cannot be combined with --all, --kind or --handler."
                     : "give an id, --all, --kind or --handler.")
         }
     }
@@ -100,21 +99,20 @@ struct OutboxRetry: AsyncParsableCommand {
 struct OutboxDrop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop",
-        abstract: "Give up a message or an effect: it is never delivered.",
-        discussion:
-            "Nothing follows on it either: what its sender would have been told of an answer or a refusal is not told.")
+        abstract: "Delete a message or an effect without delivering it.",
+        discussion: "Its sender gets neither a reply nor a refusal.")
 
-    @Argument(help: ArgumentHelp("As outbox list shows it: account/3-17.", valueName: "id"))
+    @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
     var id: String
 
-    @Flag(help: "Do it. Without this nothing happens.")
+    @Flag(help: "Confirm; this cannot be undone.")
     var yes = false
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard yes else { throw ValidationError("what is dropped is lost; add --yes to drop \(id).") }
+        guard yes else { throw ValidationError("dropping cannot be undone; add --yes to drop \(id).") }
     }
 
     func run() async throws { try await settle(id, isDropped: true, cluster, output) }

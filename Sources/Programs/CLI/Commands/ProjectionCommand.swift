@@ -6,7 +6,7 @@ import HoldfastOperations
 struct ProjectionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "projection",
-        abstract: "Look after the read models of this program, in the folder where it keeps them.",
+        abstract: "List, rebuild and unblock this program's read models.",
         subcommands: [ProjectionList.self, ProjectionRebuild.self, ProjectionSkip.self])
 
     /// The program's read models.
@@ -26,11 +26,11 @@ struct ProjectionRebuild: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rebuild",
         abstract: "Rebuild the rows of a read model from the first event.",
-        discussion:
-            "The process that writes it makes them in a second file. The old rows stay until the new ones have everything."
-    )
+        discussion: """
+            The read model's writer builds the rows in a second file. The old rows stay until it has caught up.
+            """)
 
-    @Argument(help: "The projection's name, as `projection list` has it.")
+    @Argument(help: "The projection's name, from `projection list`.")
     var name: String
 
     @OptionGroup var output: OutputOptions
@@ -46,11 +46,10 @@ struct ProjectionRebuild: AsyncParsableCommand {
 struct ProjectionSkip: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "skip",
-        abstract: "Leave out the changes that a read model cannot apply and waits at.",
-        discussion:
-            "Prints them, one a line. What follows them is applied within ten seconds; a rebuild tries them again.")
+        abstract: "Skip the changes that block a read model.",
+        discussion: "Prints them. Later changes are applied within ten seconds; a rebuild tries them again.")
 
-    @Argument(help: "The projection's name, as `projection list` has it.")
+    @Argument(help: "The projection's name, from `projection list`.")
     var name: String
 
     @OptionGroup var output: OutputOptions
@@ -58,7 +57,7 @@ struct ProjectionSkip: AsyncParsableCommand {
     func run() async throws {
         let stops = try await ProjectionCommand.models(with: name).skip(name)
         guard !stops.isEmpty else {
-            throw CommandFailure.noSuchThing("\(name) waits at no change; nothing was skipped")
+            throw CommandFailure.noSuchThing("\(name) is not blocked; nothing was skipped")
         }
         for stop in stops {
             output.show(stop, text: Printable.text("\(stop.kind)/\(stop.id)  \(stop.revision)  \(stop.error)"))
@@ -69,7 +68,7 @@ struct ProjectionSkip: AsyncParsableCommand {
 struct ProjectionList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List the read models, how many entries of the log each is behind, and what it waits at.")
+        abstract: "List the read models with their lag in log entries and their state.")
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions

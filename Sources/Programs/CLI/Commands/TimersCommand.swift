@@ -4,18 +4,18 @@ import HoldfastNode
 
 struct TimersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "timers", abstract: "Let the timers go on that wait since a restore.",
+        commandName: "timers", abstract: "Release the timers that a restore has suspended.",
         subcommands: [TimersRelease.self])
 }
 
 struct TimersRelease: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "release",
-        abstract: "Let the timers go on that wait since a restore.",
+        abstract: "Release the timers that a restore has suspended.",
         discussion: """
-            In a cluster that was made from a backup, timers that were due before the restore wait: what they do may be out of date. Timers that \
-            are due later go on by themselves. `cluster status` says how many wait, `entity timers KIND ID` shows those of an entity and cancels \
-            them, and this word lets the rest go on.
+            After a restore, timers that were already due are suspended, as their commands may be obsolete. Later \
+            timers fire as usual. `cluster status` counts the suspended timers, and `entity timers KIND ID` shows or \
+            cancels those of an entity.
             """)
 
     @OptionGroup var cluster: ClusterOptions

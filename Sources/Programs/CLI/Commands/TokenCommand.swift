@@ -8,10 +8,10 @@ import HoldfastOperations
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token",
-        abstract: "Make, list and revoke the tokens of HTTP.",
+        abstract: "Create, list and revoke HTTP tokens.",
         discussion: """
-            The file holds names, roles and hashes; a token itself is shown once, when it is made. A node that was started with \
-            --http-tokens FILE takes up a changed file within seconds.
+            The file holds names, roles and hashes; a token itself is shown once, when it is made. A node that was \
+            started with --http-tokens FILE reloads a changed file within seconds.
             """,
         subcommands: [TokenCreate.self, TokenList.self, TokenRevoke.self])
 }
@@ -25,12 +25,13 @@ struct TokenOptions: ParsableArguments {
 
 struct TokenCreate: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Make a token, show it, and keep its hash.",
+        commandName: "create", abstract: "Create a token, print it, and store its hash.",
         discussion: """
-            read: states, events, the cluster, metrics. write: commands to entities as well. operate: changes to the cluster as well.
+            read: states, events, the cluster, metrics. write: commands to entities as well. operate: changes to the \
+            cluster as well.
 
-            --kind, --command and --prefix limit a token to some entities, each repeated as needed. It then asks for nothing else: lists, feeds and the \
-            outbox leave out the rest, and the cluster's state, metrics and operations are refused.
+            --kind, --command and --prefix limit a token to some entities, each repeated as needed. Lists, feeds and \
+            the outbox then omit other entities, and the cluster's state, metrics and operations are refused.
             """)
 
     @Argument(help: "A name for it, by which it can be revoked.")
@@ -42,8 +43,7 @@ struct TokenCreate: ParsableCommand {
     @Option(name: .customLong("kind"), help: ArgumentHelp("Only entities of this kind.", valueName: "kind"))
     var kinds: [String] = []
 
-    @Option(
-        name: .customLong("command"), help: ArgumentHelp("Only this command, and what reads.", valueName: "command"))
+    @Option(name: .customLong("command"), help: ArgumentHelp("Only this command, and reads.", valueName: "command"))
     var commands: [String] = []
 
     @Option(
@@ -54,9 +54,10 @@ struct TokenCreate: ParsableCommand {
 
     func validate() throws {
         for name in kinds + commands where !StableName.isValid(name) {
-            throw ValidationError("“\(Printable.text(name))” is no name of a kind or command: \(StableName.rule).")
+            throw ValidationError(
+                "“\(Printable.text(name))” is not a valid name of a kind or command: \(StableName.rule).")
         }
-        guard !prefixes.contains("") else { throw ValidationError("--prefix needs a text that ids begin with.") }
+        guard !prefixes.contains("") else { throw ValidationError("--prefix must not be empty.") }
     }
 
     private var limits: AccessLimits {
@@ -67,8 +68,8 @@ struct TokenCreate: ParsableCommand {
     func run() throws {
         guard AccessTokens.nameBytes.contains(name.utf8.count) else {
             throw CommandFailure.usage(
-                "the name of a token has \(AccessTokens.nameBytes.lowerBound) to \(AccessTokens.nameBytes.upperBound) bytes"
-            )
+                "the name of a token has \(AccessTokens.nameBytes.lowerBound) to "
+                    + "\(AccessTokens.nameBytes.upperBound) bytes")
         }
         var token = ""
         try TokenFile(path: options.file).change(orMake: true) { (tokens) throws(CommandFailure) in
@@ -126,7 +127,7 @@ struct TokenList: ParsableCommand, ShowingCommand {
 
 struct TokenRevoke: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke", abstract: "Take a token out of the file: it is refused from then on.")
+        commandName: "revoke", abstract: "Revoke a token by removing it from the file.")
 
     @Argument(help: "The token's name.")
     var name: String

@@ -57,16 +57,15 @@ struct ClusterChecks {
         guard away.isEmpty else {
             return .problem(
                 .members, "\(Self.names(away)) of \(members.count) cannot be reached by the others",
-                "Start what has stopped; its log says why it did. Replace what is lost for good: `holdfast cluster remove`, then a new node."
-            )
+                "Start the stopped nodes; their logs say why they stopped. To replace a lost node, run "
+                    + "`holdfast cluster remove` and start a new one.")
         }
         let all = "\(counted(members.count, "node is", "nodes are")) in the cluster and up"
         switch members.count {
-        case 1: return .well(.members, all, "What is on it is nowhere else: with three nodes, any one may be lost.")
+        case 1: return .ok(.members, all, "Its data has no replica. Three nodes survive the loss of one.")
         case 2:
-            return .well(
-                .members, all, "If one is away, the other cannot serve alone: with three nodes, any one may be lost.")
-        default: return .well(.members, all)
+            return .ok(.members, all, "Neither can serve alone. Three nodes survive the loss of one.")
+        default: return .ok(.members, all)
         }
     }
 
@@ -82,29 +81,31 @@ struct ClusterChecks {
             let missing = Set(lost.flatMap(\.voters)).subtracting(reachable).sorted { $0.rawValue < $1.rawValue }
             return .problem(
                 .shards,
-                "\(Finding.list(lost.map(\.shard))) \(lost.count == 1 ? "has" : "have") no majority and \(lost.count == 1 ? "serves" : "serve") nobody",
-                "Start \(missing.count == 1 ? "node" : "nodes") \(Finding.list(missing.map { "\($0)" })). If \(missing.count == 1 ? "it is" : "they are") lost for good, restore a backup."
-            )
+                "\(Finding.list(lost.map(\.shard))) \(lost.count == 1 ? "has" : "have") no majority and cannot "
+                    + "serve requests",
+                "Start \(missing.count == 1 ? "node" : "nodes") \(Finding.list(missing.map { "\($0)" })). If "
+                    + "\(missing.count == 1 ? "it is" : "they are") lost for good, restore a backup.")
         }
         if !ownerless.isEmpty {
             return .problem(
                 .shards,
                 "\(Finding.list(ownerless.map(\.shard))) \(ownerless.count == 1 ? "has" : "have") no owner at the moment",
-                "An election takes a second or two. If it stays so, see the logs of the nodes.")
+                "An election takes a second or two. If this persists, see the nodes' logs.")
         }
         let thin = status.shards.filter { !reachable.isSuperset(of: $0.voters) }
         guard thin.isEmpty else {
-            return .well(
+            return .ok(
                 .shards,
-                "every shard has an owner; \(counted(thin.count, "has a replica", "have replicas")) on nodes that cannot be reached",
+                "every shard has an owner; \(counted(thin.count, "has a replica", "have replicas")) on nodes "
+                    + "that cannot be reached",
                 "Stop no other node until those are back or replaced.")
         }
         guard status.isSettled else {
-            return .well(
-                .shards, "every shard has an owner; replicas are being made or moved",
-                "`holdfast cluster shards` shows them; until they are there, do not stop another node.")
+            return .ok(
+                .shards, "every shard has an owner; replicas are being created or moved",
+                "`holdfast cluster shards` shows the progress. Do not stop a node meanwhile.")
         }
-        return .well(.shards, "\(status.shards.count - 1) shards have their owners and all their replicas")
+        return .ok(.shards, "\(status.shards.count - 1) shards have their owners and all their replicas")
     }
 
     // MARK: Clocks and disks
@@ -118,10 +119,11 @@ struct ClusterChecks {
         guard let first = clocks.first, let last = clocks.last, clocks.count > 1 else { return nil }
         let apart = last.ahead.subtractingReportingOverflow(first.ahead)
         guard apart.overflow || apart.partialValue > Self.clockTolerance else {
-            return .well(.clocks, "the nodes' clocks are less than a second apart")
+            return .ok(.clocks, "the nodes' clocks are less than a second apart")
         }
         let advice =
-            "Have NTP set them (chrony, systemd-timesyncd): timers, certificates and the times of events go by them."
+            "Synchronize them with NTP (chrony, systemd-timesyncd): timers, certificates and event times "
+            + "depend on them."
         let median = clocks[(clocks.count - 1) / 2].ahead
         let astray = clocks.filter {
             $0.ahead.subtractingReportingOverflow(median).partialValue.magnitude > Self.clockTolerance
@@ -129,13 +131,15 @@ struct ClusterChecks {
         guard clocks.count > 2, astray.count == 1, let one = astray.first else {
             return .problem(
                 .clocks,
-                "the clocks of \(Self.names([first.member, last.member])) are \(Self.text(apart.overflow ? .max : apart.partialValue)) apart",
+                "the clocks of \(Self.names([first.member, last.member])) are "
+                    + "\(Self.text(apart.overflow ? .max : apart.partialValue)) apart",
                 advice)
         }
         let distance = one.ahead.subtractingReportingOverflow(median).partialValue
         return .problem(
             .clocks,
-            "the clock of \(Self.names([one.member])) is \(Self.text(distance)) \(distance > 0 ? "ahead of" : "behind") the others'",
+            "the clock of \(Self.names([one.member])) is \(Self.text(distance)) "
+                + "\(distance > 0 ? "ahead of" : "behind") the others'",
             advice)
     }
 
@@ -150,7 +154,7 @@ struct ClusterChecks {
         let known = status.members.filter { $0.isDiskImpaired != nil }
         let impaired = known.filter { $0.isDiskImpaired == true }
         guard !known.isEmpty else { return nil }
-        guard !impaired.isEmpty else { return .well(.disks, "the nodes' disks have room and take what is written") }
+        guard !impaired.isEmpty else { return .ok(.disks, "the nodes' disks have space and accept writes") }
         return .problem(
             .disks,
             "the disk of \(Self.names(impaired)) is full or stalled, so that no new commands are accepted there",
@@ -166,12 +170,12 @@ struct ClusterChecks {
             findings.append(
                 .problem(
                     .versions, "\(Self.names(older)) \(older.count == 1 ? "runs" : "run") an older version of Holdfast",
-                    "Upgrade what is older, one node at a time."))
+                    "Upgrade the older nodes, one at a time."))
         } else if let format = status.format, format < FormatVersion.newest {
             findings.append(
-                .well(
-                    .versions, "the cluster still writes what the version before can read (format \(format))",
-                    "Once no node is to go back to that version: `holdfast cluster finalize`."))
+                .ok(
+                    .versions, "the cluster still writes data for the previous version (format \(format))",
+                    "When you no longer need to downgrade, run `holdfast cluster finalize`."))
         }
         for kind in kinds {
             let versions = Set(kind.members.map(\.version)).sorted()
@@ -182,10 +186,10 @@ struct ClusterChecks {
             findings.append(
                 .problem(
                     .versions, "\(nodes) an older version of “\(kind.kind)” than the others, which have \(newest)",
-                    "Finish the rollout; `holdfast kinds` shows how far it is."))
+                    "Finish the rollout; `holdfast kinds` shows the progress."))
         }
         return findings.isEmpty && status.format != nil
-            ? [.well(.versions, "all nodes that can be reached run the same versions")] : findings
+            ? [.ok(.versions, "all nodes that can be reached run the same versions")] : findings
     }
 
     // MARK: Kinds
@@ -199,9 +203,10 @@ struct ClusterChecks {
             findings.append(
                 .problem(
                     .kinds,
-                    "\(Finding.list(unserved.map(\.shard))) \(unserved.count == 1 ? "is" : "are") not served as \(unserved.count == 1 ? "it" : "they") should be: \(first.problem ?? "")",
-                    "Run a program with that kind, in that version, on more nodes; `holdfast kinds` shows what runs where."
-                ))
+                    "\(Finding.list(unserved.map(\.shard))) \(unserved.count == 1 ? "is" : "are") not served "
+                        + "properly: \(first.problem ?? "")",
+                    "Run a program with that kind, in that version, on more nodes; `holdfast kinds` shows what "
+                        + "runs where."))
         }
         let quarantined = shards.flatMap { shard in
             shard.quarantined.map { (id: shard.shard.prefix { $0 != "/" } + "/" + $0.id, reason: $0.reason) }
@@ -210,16 +215,17 @@ struct ClusterChecks {
             findings.append(
                 .problem(
                     .kinds,
-                    "\(Finding.list(quarantined.map { String($0.id) })) \(quarantined.count == 1 ? "is" : "are") in quarantine: \(first.reason)",
-                    "`holdfast kinds` lists them all. Roll out code that can read them; docs/guides/change-an-entity.md says how."
-                ))
+                    "\(Finding.list(quarantined.map { String($0.id) })) "
+                        + "\(quarantined.count == 1 ? "is" : "are") in quarantine: \(first.reason)",
+                    "`holdfast kinds` lists them all. Roll out code that can read them; "
+                        + "docs/guides/change-an-entity.md says how."))
         }
         guard findings.isEmpty, !kinds.isEmpty else { return findings }
         return [
-            .well(
+            .ok(
                 .kinds,
-                "\(Finding.list(kinds.map(\.kind))) \(kinds.count == 1 ? "is" : "are") served, and no entity is in quarantine"
-            )
+                "\(Finding.list(kinds.map(\.kind))) \(kinds.count == 1 ? "is" : "are") served, and no entity "
+                    + "is in quarantine")
         ]
     }
 
@@ -240,16 +246,17 @@ struct ClusterChecks {
         }
         if let heldTimers {
             findings.append(
-                .well(
+                .ok(
                     .timers,
-                    "\(heldTimers.count) timers that were due before the restore are held, the first since \(Timestamp.iso8601(milliseconds: heldTimers.oldest))",
-                    "If what they do is still wanted: `holdfast timers release`."))
+                    "\(heldTimers.count) timers that were due before the restore are held, the first since "
+                        + "\(Timestamp.iso8601(milliseconds: heldTimers.oldest))",
+                    "If they should still fire, run `holdfast timers release`."))
         }
         if !pausedEffects.isEmpty {
             findings.append(
-                .well(
-                    .effects, "effects of \(Finding.list(pausedEffects)) are paused, and wait",
-                    "`holdfast effects resume HANDLER` has them go on."))
+                .ok(
+                    .effects, "effects of \(Finding.list(pausedEffects)) are paused",
+                    "`holdfast effects resume HANDLER` resumes them."))
         }
         return findings
     }

@@ -8,23 +8,24 @@ import HoldfastOperations
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract:
-            "Say what is wrong with this machine, a node's folder or configuration, or a cluster, and what to do.",
+        abstract: "Check this machine, a node's folder and configuration, or a cluster.",
         discussion: """
-            Looks at the machine and at what the options name, changes nothing, and works beside a running node. Flushes are measured in the folder \
-            with a file that is deleted again. The variables of `node` count as they do there. Without options, a cluster at \
-            \(ClusterOptions.defaultAddress) is looked at as well, if there is one.
+            Checks the machine and whatever the options name; the node may be running. Changes nothing, except for a \
+            temporary file that measures flushes. Reads the same variables as `node`. Without options, it also checks \
+            the cluster at \(ClusterOptions.defaultAddress), if there is one.
 
-            One line a check: `ok`; `note` for what is good to know; `problem` with what to do. Exit code 1 if there is a problem.
+            Prints one line for each check: `ok`, `note`, or `problem` with advice. Exits with 1 if there is a \
+            problem.
             """)
 
     @Option(
-        help: ArgumentHelp("A node's folder. Else what the configuration names.", valueName: "dir"),
+        help: ArgumentHelp("A node's folder. Default: the configured one.", valueName: "dir"),
         completion: .directory)
     var data: String?
 
     @Option(
-        help: ArgumentHelp("A node's configuration file. Else HOLDFAST_CONFIG.", valueName: "file"), completion: .file()
+        help: ArgumentHelp("A node's configuration file. Default: HOLDFAST_CONFIG.", valueName: "file"),
+        completion: .file()
     )
     var config: String?
 
@@ -75,7 +76,7 @@ struct DoctorCommand: AsyncParsableCommand {
         } catch {
             let reason = CommandFailure.describing(error).message
             guard cluster.isNamed else {
-                return [.well(.cluster, "no cluster was looked at: \(reason)", "Use --connect for that.")]
+                return [.ok(.cluster, "no cluster was checked: \(reason)", "Use --connect for that.")]
             }
             return [.problem(.cluster, reason, nil)]
         }
@@ -99,7 +100,7 @@ struct Finding: Encodable, Hashable {
     /// What to do, in whole sentences; nil if the error's message says it. If all is well, useful information.
     var advice: String?
 
-    static func well(_ check: Check, _ message: String, _ advice: String? = nil) -> Finding {
+    static func ok(_ check: Check, _ message: String, _ advice: String? = nil) -> Finding {
         Finding(check: check, well: true, message: message, advice: advice)
     }
 
@@ -153,12 +154,12 @@ struct MachineChecks {
 
     private var sqliteFinding: Finding {
         guard Self.hasWALResetBug(sqlite) else {
-            return .well(.sqlite, "SQLite \(sqlite) has no known fault that concerns a journal")
+            return .ok(.sqlite, "SQLite \(sqlite) has no known bug that affects journals")
         }
-        return .well(
+        return .ok(
             .sqlite, "SQLite \(sqlite) has the WAL-reset bug (https://sqlite.org/wal.html#walresetbug)",
-            "Nodes are safe from it, as each writes its journal through one connection; let no other program write to it."
-        )
+            "Nodes are safe from it, as each writes its journal through one connection; let no other program "
+                + "write to it.")
     }
 
     /// Versions from 3.7.0 to 3.51.2, except 3.44.6 and 3.50.7.
@@ -186,9 +187,10 @@ struct MachineChecks {
             return .problem(.openFiles, message + ", too few for a node: each connection takes one", advice)
         }
         if openFiles < Self.openFilesEnough {
-            return .well(.openFiles, message + "; each connection takes one, and others wait", advice)
+            return .ok(
+                .openFiles, message + "; each connection takes one, and further connections have to wait", advice)
         }
-        return .well(.openFiles, message)
+        return .ok(.openFiles, message)
     }
 }
 
@@ -212,12 +214,12 @@ struct ConfigurationChecks {
             reading.data = resolved.settings.data
             reading.findings = resolved.unknownVariables.map { unknown in
                 .problem(
-                    .configuration, "the variable \(unknown.variable) is no setting, and is ignored",
+                    .configuration, "the variable \(unknown.variable) is not a setting, and is ignored",
                     "If \(unknown.nearest) was meant, rename it.")
             }
             reading.tls = try await check(resolved.settings)
             reading.findings.append(
-                .well(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
+                .ok(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
         } catch {
             let reason = CommandFailure.describing(error).message
             reading.findings.append(.problem(.configuration, "no node starts with these settings: \(reason)", nil))
@@ -264,7 +266,7 @@ struct CertificateChecks {
         let (file, end) = (term.file, Self.day(term.end))
         let advice = "Replace it (`holdfast certificates`, or your own CA); nodes reload it without a restart."
         return switch term.standing(at: now) {
-        case .valid: .well(.certificates, "\(file) is valid until \(end)")
+        case .valid: .ok(.certificates, "\(file) is valid until \(end)")
         case .endsSoon:
             .problem(.certificates, "\(file) is valid until \(end) only; then connections with it are refused", advice)
         case .ended: .problem(.certificates, "\(file) has expired on \(end); connections with it are refused", advice)

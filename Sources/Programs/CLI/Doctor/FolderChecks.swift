@@ -98,7 +98,7 @@ struct FolderChecks {
         case .notAFolder:
             return [
                 .problem(
-                    .folder, "\(path) is a file and no folder",
+                    .folder, "\(path) is a file, not a folder",
                     "Give the node the folder that has journal.db in it, or the name of a new one.")
             ]
         case .unreadable:
@@ -108,9 +108,9 @@ struct FolderChecks {
             ]
         case .missing:
             return [
-                .well(
-                    .folder, "\(path) is not there; a node that starts with it makes it, and begins without data",
-                    "If there should be data, look at the name.")
+                .ok(
+                    .folder, "\(path) does not exist; a node would create it and start without data",
+                    "If there should be data, check the path.")
             ]
                 + [fileSystemFinding, spaceFinding].compactMap { $0 }
         case .there:
@@ -122,17 +122,17 @@ struct FolderChecks {
         switch obstacle {
         case .readOnly:
             .problem(
-                .folder, "\(path) is on a file system that is mounted to be read only; no node can run there",
-                "If nobody mounted it so, the kernel did after an error of the disk: see `dmesg`.")
+                .folder, "\(path) is on a file system that is mounted read only; no node can run there",
+                "The kernel does this after a disk error: see `dmesg`.")
         case _ where isOpenToAll:
             .problem(
                 .folder, "every user of this machine may read the journal in \(path)",
-                "Take that away: `chmod go-rwx \(path)`.")
+                "Run `chmod go-rwx \(path)`.")
         case .user:
-            .well(
-                .folder, "this user may read \(path), and not write to it",
+            .ok(
+                .folder, "this user may read \(path), but not write to it",
                 "Flushes are measured if you run this command as the node's user.")
-        case nil: .well(.folder, "\(path) can be read and written by this user")
+        case nil: .ok(.folder, "\(path) can be read and written by this user")
         }
     }
 
@@ -140,12 +140,12 @@ struct FolderChecks {
         switch schema {
         case nil: return nil
         case .failure(let error) where error.code == .notFound:
-            return .well(
+            return .ok(
                 .journal, "there is no journal in \(path); a node that starts with it begins without data",
-                "If there should be data, look at the name.")
+                "If there should be data, check the path.")
         case .failure(let error) where error.code == .cannotWrite && obstacle != nil:
             // SQLite makes an index of a WAL that has none.
-            return .well(
+            return .ok(
                 .journal, "the journal in \(path) cannot be opened without writing beside it",
                 "Run this command as the user that the node runs as.")
         case .failure(let error) where error.code == .newerVersion:
@@ -153,18 +153,18 @@ struct FolderChecks {
         case .failure(let error) where error.code == .corrupt:
             return .problem(
                 .journal, error.message,
-                "`holdfast node repair` brings a damaged node back from the others; without others, restore a backup.")
+                "`holdfast node repair` replaces a damaged node from its peers; without peers, restore a backup.")
         case .failure(let error): return .problem(.journal, error.message, nil)
         case .success(let schema) where schema < JournalFile.newestSchema:
-            return .well(
+            return .ok(
                 .journal,
                 "the journal in \(path) has schema \(schema), and this program's is \(JournalFile.newestSchema)",
-                "The next start of this version changes it by itself; take a backup before.")
+                "The next start of this version migrates it; take a backup first.")
         case .success(let schema):
-            return .well(
+            return .ok(
                 .journal,
-                "the journal in \(path) can be opened and has this program's schema, \(schema); `holdfast journal verify` reads all of it"
-            )
+                "the journal in \(path) can be opened and has this program's schema, \(schema); `holdfast "
+                    + "journal verify` reads all of it")
         }
     }
 
@@ -194,7 +194,7 @@ struct FolderChecks {
                 place + ", whose files are on another machine: SQLite can rely neither on its locks nor on its flushes",
                 "Put the folder on a disk of this machine, or on a block device.")
         }
-        return .well(.fileSystem, place)
+        return .ok(.fileSystem, place)
     }
 
     private static let reserve = JournalOptions().reserveBytes
@@ -206,15 +206,16 @@ struct FolderChecks {
         if isFull {
             return .problem(
                 .space,
-                "\(free) are free for \(path), less than the reserve of \(reserve): a node takes no new commands there",
-                "Free some space; the node goes on by itself.")
+                "\(free) are free for \(path), less than the reserve of \(reserve): a node accepts no new "
+                    + "commands there",
+                "Free some space; the node resumes by itself.")
         }
         if freeBytes < Self.reserve * 16 {
             return .problem(
-                .space, "only \(free) are free for \(path); under \(reserve) a node takes no new commands",
-                "Free some space, or have fewer old entries kept (`--retain`).")
+                .space, "only \(free) are free for \(path); under \(reserve) a node accepts no new commands",
+                "Free some space, or keep less history (`--retain`).")
         }
-        return .well(.space, "\(free) are free for \(path)")
+        return .ok(.space, "\(free) are free for \(path)")
     }
 
     private static func text(_ bytes: UInt64) -> String {
@@ -231,7 +232,7 @@ struct FolderChecks {
     private var flushFinding: Finding? {
         guard let flush else { return nil }
         let message = "a write to \(path) is flushed in \(flush) ms"
-        let virtual = "on a virtual machine, see that the disk's cache mode is not `unsafe`"
+        let virtual = "on a virtual machine, check that the disk's cache mode is not `unsafe`"
         if flush < Self.flushMin {
             return .problem(
                 .flushes,
@@ -240,16 +241,17 @@ struct FolderChecks {
                 "Use another disk; \(virtual).")
         }
         if flush < Self.flushUsual {
-            return .well(
-                .flushes, message + ", as drives with protection against power cuts do, and disks that ignore flushes",
-                "If this is no such drive, use another; \(virtual).")
+            return .ok(
+                .flushes,
+                message + ", which suggests a drive with protection against power cuts, or one that ignores flushes",
+                "If the drive has no such protection, use another; \(virtual).")
         }
         if flush > Self.flushMax {
             return .problem(
                 .flushes, message + ", and every command waits for that",
-                "Use a faster disk, or one that does less beside it.")
+                "Use a faster disk, or one with less other load.")
         }
-        return .well(.flushes, message)
+        return .ok(.flushes, message)
     }
 }
 

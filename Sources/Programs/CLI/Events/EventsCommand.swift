@@ -10,7 +10,7 @@ import HoldfastProtocol
 struct EventsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
-        abstract: "Read an entity's events from the cluster, or follow them, or those of a kind, as they happen.",
+        abstract: "List or follow events.",
         subcommands: [EventsList.self, EventsFollow.self])
 }
 
@@ -18,9 +18,7 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List an entity's events, oldest first.",
-        discussion:
-            "One event a line: when, which entity, its revision, and the event. Everything answered before is in the list."
-    )
+        discussion: "Prints time, entity, revision and event. Includes all answered commands.")
 
     @OptionGroup var entity: EntityArguments
 
@@ -28,7 +26,7 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
         help: ArgumentHelp("Only events after this revision.", valueName: "revision"), transform: WholeNumber.option)
     var after: UInt64 = 0
 
-    @Option(help: ArgumentHelp("Events at most.", valueName: "n"), transform: WholeNumber.option)
+    @Option(help: ArgumentHelp("The most events to list.", valueName: "n"), transform: WholeNumber.option)
     var limit: Int?
 
     @OptionGroup var cluster: ClusterOptions
@@ -86,7 +84,7 @@ struct EventReader {
             if page.isLast { from = page.through.next }
             return (page.events, page.isLast)
         case .failed(let failure): throw failure.failure
-        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
+        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node sent an unexpected reply")
         }
     }
 }
@@ -138,8 +136,8 @@ extension OutputOptions {
                 return String(decoding: event.json, as: UTF8.self)
             }
             return Printable.text(
-                "\(event.recordedAt)  \(kind)/\(event.id ?? "")  \(event.revision)  \(event.type ?? "") \(event.dataText)"
-            )
+                "\(event.recordedAt)  \(kind)/\(event.id ?? "")  \(event.revision)  \(event.type ?? "") "
+                    + "\(event.dataText)")
         }
     }
 }

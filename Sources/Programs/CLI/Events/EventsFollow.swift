@@ -10,21 +10,22 @@ import Synchronization
 struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "follow",
-        abstract: "List the events of a kind, or of one entity, and go on as they happen.",
+        abstract: "Print the events of a kind, or of one entity, and wait for new ones.",
         discussion: """
-            The events of an entity come in their order. Those of a kind come shard by shard: between entities of different shards there is no order. \
-            Ctrl-C ends it, and says where to go on: with --after, nothing is shown twice and nothing is missed. While the cluster cannot be \
-            reached, it is waited for. With --json, the last event of each batch of a kind has the position behind it.
+            Events are ordered within a shard, but not across shards. If the cluster is unreachable, the command \
+            waits for it. Ctrl-C prints a position from which --after continues without gaps or duplicates. With \
+            --json, the last event of each batch of a kind includes that position.
 
-            With --consumer the cluster keeps the position: anybody who reads under the name next goes on behind what was dealt with. The newest reader has \
-            the name; the one before it ends with 65. With --shared as well, all that are started so divide the kind's shards among them.
+            With --consumer, the cluster stores the position, and the next reader with that name continues after the \
+            last processed event. A new reader replaces the previous one, which exits with 65. With --shared, the \
+            readers divide the kind's shards instead.
 
-            With --exec a command of yours deals with the events: it is run with some of them on its standard input, one a line, and exit code 0 says that they \
-            are dealt with. After any other one it is run with the same events again.
+            With --exec, your command gets batches of events on standard input, one a line. Exit code 0 acknowledges \
+            the batch; after any other, the command gets the same batch again.
 
-            Without --exec an event is dealt with when it is printed; in a pipe, when its reader comes for the next one. That is right for a program that takes \
-            a line, does its work and takes the next line. One that reads ahead, as with threads or another pipe behind it, loses events if it crashes: run it with \
-            --exec.
+            Without --exec, an event counts as processed when it is printed or, in a pipe, when the next one is read. \
+            A program that reads ahead, with threads or through another pipe, loses events if it crashes: use --exec \
+            for it.
             """)
 
     @Argument(help: "The entities' kind, as in counter.")
@@ -35,7 +36,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Only what comes behind this: a position of the kind's feed, or now; with an id, a revision.",
+            "Start after this feed position, or now; with an id, after this revision.",
             valueName: "position"))
     var after: String?
 
@@ -44,21 +45,17 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Go on where the last reader of this name stopped; --after is then where a new one begins.",
+            "Continue from this consumer's position; --after only applies to a new one.",
             valueName: "name"))
     var consumer: String?
 
-    @Flag(help: "Divide the events with the other readers of the consumer's name.")
+    @Flag(help: "Share the events with the consumer's other readers.")
     var shared = false
 
-    @Option(
-        help: ArgumentHelp(
-            "Run this shell command with the consumer's events; they are acknowledged when it ends with 0.",
-            valueName: "command"))
+    @Option(help: ArgumentHelp("Pass the consumer's events to this shell command.", valueName: "command"))
     var exec: String?
 
-    @Option(
-        help: ArgumentHelp("Events for one run of the command at most.", valueName: "n"), transform: WholeNumber.option)
+    @Option(help: ArgumentHelp("The most events for one run of --exec.", valueName: "n"), transform: WholeNumber.option)
     var batch = 100
 
     @OptionGroup var cluster: ClusterOptions
@@ -69,10 +66,10 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             throw ValidationError("a consumer reads the events of a whole kind: leave out \(id!), or --consumer.")
         }
         guard !shared || consumer != nil else {
-            throw ValidationError("--shared is for the readers of one name: give it with --consumer NAME.")
+            throw ValidationError("--shared needs --consumer NAME.")
         }
         guard exec == nil || consumer != nil else {
-            throw ValidationError("--exec is for a consumer, whose position it moves: give it with --consumer NAME.")
+            throw ValidationError("--exec needs --consumer NAME.")
         }
         guard (1...4_096).contains(batch) else {
             throw ValidationError("--batch is \(batch); it must be 1 to 4096.")
@@ -119,8 +116,8 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     private func end(after last: String?) -> Never {
         if StandardError.isTerminal, consumer == nil, let last {
             StandardError.line(
-                "\nGo on with: \(Program.current.name) events follow \(kind)\(id.map { " \($0)" } ?? "") --after \(last)"
-            )
+                "\nContinue with: \(Program.current.name) events follow \(kind)\(id.map { " \($0)" } ?? "") "
+                    + "--after \(last)")
         }
         CommandExit.done.exit()
     }
@@ -254,8 +251,8 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
         let hasRun = try await shown.advance { status = try await runShell(command, input: Array(input.utf8)) }
         guard hasRun, status != .code(0) else { return hasRun }
         StandardError.line(
-            "The command ended with \(status): its events (\(batch.events.count)) are not acknowledged, and it is run with them again in \(pause)."
-        )
+            "The command ended with \(status): its events (\(batch.events.count)) are not acknowledged, and it "
+                + "is run with them again in \(pause).")
         // In short steps, as `events follow` may be stopped meanwhile.
         let end = ContinuousClock.now + pause
         while shown.isOpen, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }

@@ -38,8 +38,8 @@ package enum AtomicFile {
         if let former, former.user != geteuid() || former.group != getegid() {
             guard fchown(file, former.user, former.group) == 0 else {
                 throw CommandFailure.cannotWrite(
-                    "\(path) belongs to another user or group, and a new file in its place would not (\(errorText())). It was not changed. "
-                        + "Run the command as that user.")
+                    "\(path) belongs to another user or group, and this user cannot preserve that "
+                        + "(\(errorText())). It was not changed. Run the command as that user.")
             }
         }
         // After the owner, as changing that clears bits of the mode.

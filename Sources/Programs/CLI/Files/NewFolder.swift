@@ -34,11 +34,11 @@ final class NewFolder {
         var isFolder: ObjCBool = false
         isInside = FileManager.default.fileExists(atPath: trimmed, isDirectory: &isFolder)
         if isInside {
-            guard isFolder.boolValue else { throw .usage("\(path) is a file; a \(purpose) makes a folder") }
+            guard isFolder.boolValue else { throw .usage("\(path) is a file, not a folder") }
             draft = "\(trimmed)/.\(name)"
         } else {
             if (try? FileManager.default.destinationOfSymbolicLink(atPath: trimmed)) != nil {
-                throw .usage("\(path) is a link that leads nowhere; name the folder itself, or make it first")
+                throw .usage("\(path) is a broken link; name the folder itself, or create it first")
             }
             draft = "\(trimmed).\(name)"
         }
@@ -62,11 +62,9 @@ final class NewFolder {
             if content.contains(where: { Drafts.isName($0, prefix: ".", purpose: purpose) }) {
                 throw CommandFailure(
                     .unavailable, "in-use",
-                    "another \(purpose) is at work in \(path). Nothing was made; wait for it, or name another folder."
-                )
+                    "another \(purpose) is running in \(path). Nothing was made; wait for it, or name another folder.")
             }
-            throw .usage(
-                "\(path) is not empty, and may be in use; a \(purpose) replaces nothing: name a new folder")
+            throw .usage("\(path) is not empty, and may be in use: name a new folder")
         }
     }
 
@@ -78,8 +76,8 @@ final class NewFolder {
                 let place = isInside ? path : DurableFile.parent(of: path)
                 throw CommandFailure(
                     .journal, DurableFile.name(code),
-                    "nothing can be made in \(place): \(errorText(code)). Nothing was made. Name another place, or let this user write there; a folder "
-                        + "that is there already and empty needs no right to its parent.")
+                    "\(place) cannot be written: \(errorText(code)). Nothing was made. Let this user write "
+                        + "there, or name an empty folder that is writable.")
             }
             if lock >= 0 { close(lock) }
             lock = open(draft, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -101,7 +99,7 @@ final class NewFolder {
         // Another process may have created the folder since. A rename would replace it, even if it is a mount point or
         // a working directory.
         guard !FileManager.default.fileExists(atPath: path) else {
-            throw .usage("\(path) is there by now; a \(purpose) replaces nothing: name a new folder")
+            throw .usage("\(path) was created meanwhile by another program: name a new folder")
         }
         try DurableFile.rename(draft, to: path)
     }
@@ -112,7 +110,7 @@ final class NewFolder {
         for name in content.sorted(by: { (order($0), $0) < (order($1), $1) }) {
             if order(name) > 0 { try DurableFile.flushFolder(path) }
             guard !FileManager.default.fileExists(atPath: "\(path)/\(name)") else {
-                throw .usage("\(path)/\(name) is there by now; a \(purpose) replaces nothing: name a new folder")
+                throw .usage("\(path)/\(name) was created meanwhile by another program: name a new folder")
             }
             guard Foundation.rename("\(draft)/\(name)", "\(path)/\(name)") == 0 else { throw DurableFile.failed(path) }
         }
@@ -125,8 +123,8 @@ final class NewFolder {
         guard let error = error as? JournalError, [.full, .noSpace].contains(error.code) else { return error }
         return CommandFailure(
             .journal, "full",
-            "The disk is full: \(path) could not be written, and nothing was kept. Free space there, or name another place."
-        )
+            "The disk is full: \(path) could not be written, and nothing was kept. Free space there, or name "
+                + "another place.")
     }
 
     /// Runs `body`, which writes the draft and moves it into place. Deletes the draft if it does not get that far.

@@ -71,8 +71,8 @@ struct PastMoment: Hashable {
             (0...Self.secondsMax / unit).contains(count)
         else {
             throw ValidationError(
-                "it must be a time as ISO 8601 has it, in UTC (2026-03-01T12:00:00Z or 2026-03-01T12:00:00.123Z), or how long ago it was: "
-                    + "90s, 10m, 2h or 3d.")
+                "it must be an ISO 8601 time in UTC (2026-03-01T12:00:00Z or 2026-03-01T12:00:00.123Z), or how "
+                    + "long ago it was: 90s, 10m, 2h or 3d.")
         }
         time = WallTime(milliseconds: Int64((now.timeIntervalSince1970 * 1_000).rounded()) - count * unit * 1_000)
     }

@@ -11,11 +11,11 @@ struct ClusterOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Nodes of the cluster; one that answers is enough. Else HOLDFAST_CONNECT, else \(defaultAddress).",
+            "Nodes of the cluster; one is enough. Default: HOLDFAST_CONNECT, or \(defaultAddress).",
             valueName: "host:port[,host:port…]"))
     var connect: [String] = []
 
-    @Option(help: ArgumentHelp("How long to try. Default: 10, for what takes longer 60.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long to try. Default: 10, or 60 for long operations.", valueName: "seconds"))
     var timeout: Seconds?
 
     @OptionGroup var tls: TLSOptions
@@ -65,13 +65,14 @@ struct SourceOptions: ParsableArguments {
 
 /// The certificate with which a command connects to a cluster with TLS.
 struct TLSOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The cluster's CA, in PEM. Else HOLDFAST_TLS_CA.", valueName: "file"))
+    @Option(help: ArgumentHelp("The cluster's CA, in PEM. Default: HOLDFAST_TLS_CA.", valueName: "file"))
     var tlsCa: String?
 
-    @Option(help: ArgumentHelp("This side's certificate, in PEM. Else HOLDFAST_TLS_CERTIFICATE.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp("The client's certificate, in PEM. Default: HOLDFAST_TLS_CERTIFICATE.", valueName: "file"))
     var tlsCertificate: String?
 
-    @Option(help: ArgumentHelp("The key of the certificate, in PEM. Else HOLDFAST_TLS_KEY.", valueName: "file"))
+    @Option(help: ArgumentHelp("The key of the certificate, in PEM. Default: HOLDFAST_TLS_KEY.", valueName: "file"))
     var tlsKey: String?
 
     /// Nil without TLS.
@@ -92,8 +93,8 @@ extension TLSFiles {
         guard missing.count < named.count else { return nil }
         guard let ca, let certificate, let key else {
             throw .usage(
-                "TLS needs --tls-ca, --tls-certificate and --tls-key; \(missing.joined(separator: " and ")) \(missing.count == 1 ? "is" : "are") missing"
-            )
+                "TLS needs --tls-ca, --tls-certificate and --tls-key; \(missing.joined(separator: " and ")) "
+                    + "\(missing.count == 1 ? "is" : "are") missing")
         }
         self.init(ca: ca, certificate: certificate, key: key)
     }

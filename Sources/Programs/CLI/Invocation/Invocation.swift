@@ -48,7 +48,7 @@ struct Invocation {
         } else {
             StandardError.line("Error: \(failure.message)")
             if let requestID = failure.requestID, failure.kind == .outcomeUnknown {
-                StandardError.line("To try again without counting twice, add: --request-id \(requestID)")
+                StandardError.line("To retry without applying it twice, add: --request-id \(requestID)")
             }
         }
         return failure.kind
@@ -121,8 +121,8 @@ enum RawText {
         for position in 1..<max(1, Int(CommandLine.argc)) {
             guard let argument = CommandLine.unsafeArgv[position], !isUTF8(argument) else { continue }
             throw .usage(
-                "argument \(position), “\(shown(argument))”, has bytes that are not UTF-8; ids, names and paths are UTF-8. Nothing was done."
-            )
+                "argument \(position), “\(shown(argument))”, has bytes that are not UTF-8; ids, names and "
+                    + "paths are UTF-8. Nothing was done.")
         }
         let found = ProcessInfo.processInfo.environment.keys.filter { $0.hasPrefix(Setting.variablePrefix) }
         for variable in Set(Setting.variables + found).sorted() {
@@ -183,11 +183,12 @@ struct UnknownCommand: Hashable {
     var message: String {
         if isOfHoldfast {
             return
-                "“\(word)” is a command of holdfast itself: `swift run holdfast \(word)` builds and runs it in a package that uses Holdfast."
+                "“\(word)” is a command of holdfast itself: `swift run holdfast \(word)` builds and runs it in "
+                + "a package that uses Holdfast."
         }
         let guess = NearestName.of(word, among: commands).map { ": did you mean \($0)?" } ?? "."
         let list = "There \(commands.count == 1 ? "is" : "are") \(commands.joined(separator: ", "))."
-        return "“\(word)” is no command of \(group)\(guess) \(list) `\(group) --help` says what they do."
+        return "“\(word)” is not a command of \(group)\(guess) \(list) `\(group) --help` says what they do."
     }
 }
 

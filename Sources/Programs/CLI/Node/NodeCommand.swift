@@ -17,14 +17,15 @@ struct NodeCommand: AsyncParsableCommand {
             abstract: program.isBuiltIn
                 ? "Run a node with the built-in counter kind." : "Run a node with the entities of this program.",
             discussion: """
-                Without --seed and on an empty folder, the node founds a new cluster. With --seed, it joins the cluster of the nodes named, \
-                or waits for them; --found lets nodes that name each other begin a cluster. A node that has data finds its cluster again by itself.
+                On an empty folder, the node founds a new cluster, or joins the cluster of its --seed nodes, waiting \
+                for them if necessary. With --found, nodes that name each other as seeds found a cluster together. A \
+                node with data finds its cluster by itself.
 
-                Every setting can be given by an option, by a variable (HOLDFAST_LISTEN for --listen) or in a file (--config), in falling order \
-                of weight; --print-config shows what came of it.
+                Options override variables (HOLDFAST_LISTEN for --listen), which override the file of --config. \
+                --print-config shows the result.
 
-                Prints `ready` on standard output once it serves; everything else goes to standard error. SIGTERM or SIGINT: hands over \
-                what it owns, flushes, exits 0. A second signal ends it at once.
+                Prints `ready` on standard output once it serves, and logs to standard error. On SIGTERM or SIGINT it \
+                hands over its shards, flushes, and exits with 0. A second signal ends it at once.
                 """,
             subcommands: [NodeRepair.self])
     }
@@ -49,7 +50,7 @@ struct NodeCommand: AsyncParsableCommand {
         }
         for unknown in resolved.unknownVariables {
             logger.warning(
-                "A variable is no setting.",
+                "ignoring an unknown variable",
                 metadata: ["variable": "\(unknown.variable)", "nearest": "\(unknown.nearest)"])
         }
         let configuration = try settings.configuration(logger: logger)
@@ -77,27 +78,26 @@ struct NodeCommand: AsyncParsableCommand {
         let own = Program.current.kinds.map { $0.kind }
         guard let kind = map?.kinds.first(where: { own.contains($0.name) && $0.shards != shards }) else { return }
         throw CommandFailure.usage(
-            "the cluster has \(kind.shards) shards of “\(kind.name)”, fixed when it was registered, not \(shards): leave --shards out, or give \(kind.shards)"
-        )
+            "the cluster has \(kind.shards) shards of “\(kind.name)”, fixed when it was registered, not "
+                + "\(shards): leave --shards out, or give \(kind.shards)")
     }
 }
 
 struct NodeRepair: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair",
-        abstract: "Replace a node whose folder is damaged, or an old copy, by a new one that its peers fill.",
+        abstract: "Replace a node whose folder is damaged or out of date.",
         discussion: """
-            With the node stopped, and the options that it is started with. The folder is set aside under another name, or its files within it, and never deleted. A new \
-            node joins in its place, gets replicas of what the old one held, and the old one is taken out of the cluster. When that is done \
-            the command ends, and the node can be started as before.
+            Stop the node, and run this command with the node's usual options. The old files are set aside, never \
+            deleted. A new node joins and copies the replicas from its peers, and the old node is removed from the \
+            cluster. Then start the node as before.
 
-            Nothing is changed unless the peers can do without the old node: of each of its shards a majority must be up without it.
+            Nothing is changed unless each of the old node's shards has a majority without it.
             """)
 
     @OptionGroup var options: NodeOptions
 
-    @Option(
-        help: ArgumentHelp("The old node's number or name, if its journal cannot tell it any more.", valueName: "node"))
+    @Option(help: ArgumentHelp("The old node's number or name, if its journal is unreadable.", valueName: "node"))
     var replaces: String?
 
     @Option(help: ArgumentHelp("How long to wait for the replicas. Default: 600.", valueName: "seconds"))
@@ -110,7 +110,7 @@ struct NodeRepair: AsyncParsableCommand {
         try settings.check()
         guard let data = settings.data, settings.seeds?.isEmpty == false else {
             throw CommandFailure.usage(
-                "--seed is missing: name a node of the cluster that is well, as in --seed 127.0.0.1:7400")
+                "--seed is missing: name a healthy node of the cluster, as in --seed 127.0.0.1:7400")
         }
         var configuration = try settings.configuration(logger: .silent)
         // The application may have set its own.
@@ -127,8 +127,8 @@ struct NodeRepair: AsyncParsableCommand {
         output.show(
             Replaced(replaced: done.replaced, node: done.node, setAside: done.setAside),
             text:
-                "node \(done.node) has taken the place of node \(done.replaced) (\(done.name)) and holds what it held",
-            "Start it as before. Once all is well, \(done.setAside) may be deleted.")
+                "node \(done.node) has replaced node \(done.replaced) (\(done.name)) and has all its replicas",
+            "Start it as before. Once it works, \(done.setAside) may be deleted.")
     }
 
     private struct Replaced: Encodable {

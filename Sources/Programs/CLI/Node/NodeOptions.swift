@@ -7,13 +7,11 @@ struct NodeOptions: ParsableArguments {
     @OptionGroup var given: SettingOptions
 
     @Option(
-        help: ArgumentHelp(
-            "Settings in JSON or YAML (by the file's name), with the names of these options as keys. Else HOLDFAST_CONFIG.",
-            valueName: "file"),
+        help: ArgumentHelp("A JSON or YAML file of settings. Default: HOLDFAST_CONFIG.", valueName: "file"),
         completion: .file())
     var config: String?
 
-    @Flag(help: "Show every setting with its value and where it comes from, and end.")
+    @Flag(help: "Show every setting with its value and source, and exit.")
     var printConfig = false
 
     /// The command line over the environment over the file over the defaults.

@@ -65,11 +65,11 @@ struct NodeRun: Sendable {
             }
             switch counter.receive() {
             case .first:
-                logger.info("Stopping.", metadata: ["signal": "\(signal)"])
+                logger.info("stopping", metadata: ["signal": "\(signal)"])
                 stop.receive()
             case .duplicate: break
             case .second:
-                logger.warning("A second signal: ending at once.")
+                logger.warning("exiting at once after a second signal")
                 StandardError.finish()
                 Foundation._exit(128 + signal.rawValue)
             }
@@ -152,7 +152,7 @@ struct NodeRun: Sendable {
                 } catch {
                     guard [.unavailable, .timedOut, .overloaded].contains(error.code) else { throw error }
                     if isFirst {
-                        run.logger.warning("Waiting for the cluster.", metadata: ["error": "\(error.message)"])
+                        run.logger.warning("waiting for the cluster", metadata: ["error": "\(error.message)"])
                     }
                     isFirst = false
                     try await Task.sleep(for: .milliseconds(100))
@@ -174,7 +174,7 @@ struct NodeRun: Sendable {
             var metadata: Logger.Metadata = ["node.id": "\(node.id)", "address": "\(node.address)"]
             if node.advertisedAddress != node.address { metadata["advertised"] = "\(node.advertisedAddress)" }
             if let http { metadata["http"] = "\(http)" }
-            run.logger.info("Serving.", metadata: metadata)
+            run.logger.info("serving", metadata: metadata)
             if run.isJSON {
                 StandardOutput.json(
                     Ready(
@@ -234,7 +234,7 @@ struct ApplicationServices: Service {
             try await ServiceGroup(configuration: configuration).run()
         } catch is CancellationError {
             logger.warning(
-                "Services of the application did not end in time, and were cancelled.",
+                "cancelled the application's services, as they did not stop in time",
                 metadata: ["limit": "\(Self.stopMax)"])
         }
     }

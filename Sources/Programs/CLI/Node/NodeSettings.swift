@@ -33,8 +33,8 @@ struct NodeSettings {
             guard let text = setting.text(self) else { continue }
             if setting.valueName == "file", Self.isSecret(text) {
                 throw .usage(
-                    "\(setting.key) is the path of a file, not what the file holds; what was given there looks like a secret and is not shown"
-                )
+                    "\(setting.key) must be the path of a file, not its content; the value looks like a secret "
+                        + "and is not shown")
             }
             if case .number(let range) = setting.form, let number = Int(text), !range.contains(number) {
                 throw .usage("\(setting.key) is \(number); it must be from \(range.lowerBound) to \(range.upperBound)")
@@ -44,8 +44,8 @@ struct NodeSettings {
         let raft = parts.node.engine.raft
         if heartbeatIntervalMilliseconds != nil, raft.heartbeatInterval * 2 > raft.electionTimeout {
             throw .usage(
-                "heartbeat-interval-milliseconds must be at most half of election-timeout-milliseconds, or every pause is an election"
-            )
+                "heartbeat-interval-milliseconds must be at most half of election-timeout-milliseconds, or "
+                    + "every delay causes an election")
         }
     }
 
@@ -53,9 +53,9 @@ struct NodeSettings {
         let isSecured = try tls() != nil && httpTokens != nil
         if let http, !(insecure ?? false), !isSecured, !Self.isLoopback(http) {
             throw .usage(
-                "--http \(http) is beyond loopback, where anybody who reaches it could read and change everything: give certificates "
-                    + "(--tls-ca, --tls-certificate, --tls-key) and tokens (--http-tokens), or say --insecure on a network that you trust as a whole"
-            )
+                "--http \(http) is beyond loopback, where anybody who reaches it could read and change "
+                    + "everything: give certificates (--tls-ca, --tls-certificate, --tls-key) and tokens "
+                    + "(--http-tokens), or use --insecure on a trusted network")
         }
         if let http, http == parts.node.listenAddress, !http.hasSuffix(":0") {
             throw .usage("--http and --listen are both \(http): HTTP takes a port of its own, as 7480")
@@ -66,8 +66,8 @@ struct NodeSettings {
                 origin == origin.lowercased()
             else {
                 throw .usage(
-                    "http-origins has “\(origin)”; a site is named as its pages' browsers do, without a path: https://shop.example"
-                )
+                    "http-origins has “\(origin)”; write an origin in lower case and without a path, as in "
+                        + "https://shop.example")
             }
         }
     }

@@ -68,14 +68,14 @@ extension Setting {
             "Where to listen for nodes and clients; port 0 takes a free one."),
         Setting(
             "advertise", \.advertise, .text, "host:port",
-            "Where others reach this node, if not at --listen. If that is every address (0.0.0.0), one that others can use is found."
+            "The address that others connect to, if not --listen. Detected if the node listens on 0.0.0.0."
         ) { $0.node.advertisedAddress = $1 },
         Setting(
             "http", \.http, .text, "host:port", sets: \.gateway.address,
             "Where to serve HTTP, as in 127.0.0.1:7480; port 0 takes a free one. Without it, no HTTP."),
         Setting(
             "http-tokens", \.httpTokens, .text, "file",
-            "The tokens that HTTP asks for, as `holdfast token create` makes them. Without it, anybody who reaches HTTP may do everything."
+            "The file of HTTP tokens, from `holdfast token create`. Without it, HTTP needs no token."
         ) { $0.gateway.tokensFile = $1 },
         Setting(
             "http-origins", \.httpOrigins, .list, "site",
@@ -83,7 +83,7 @@ extension Setting {
         ) { $0.gateway.origins = Set($1) },
         Setting(
             "http-requests-max", \.httpRequestsMax, .number(1...1 << 20), "n", sets: \.gateway.requestsMax,
-            "HTTP requests under way at once; more are answered with 503."),
+            "The most concurrent HTTP requests; further ones get 503."),
         Setting(
             "insecure", \.insecure, .flag, sets: \.isInsecureAllowed,
             "Listen beyond loopback without TLS, and serve HTTP there without TLS or tokens."),
@@ -93,28 +93,27 @@ extension Setting {
         Setting("seeds", \.seeds, .list, "host:port", sets: \.node.seeds, "A node of the cluster to join."),
         Setting(
             "found", \.found, .flag, sets: \.node.foundsAsFirstSeed,
-            "Said to every node of a new cluster alike: the first seed founds it, once all other seeds run on empty folders too."
-        ),
-        Setting(
-            "name", \.name, .text, "name", sets: \.node.name, "A name for people; the cluster makes one up otherwise."),
+            "Set on all nodes of a new cluster: the first seed founds it once all seeds run on empty folders."),
+        Setting("name", \.name, .text, "name", sets: \.node.name, "The node's name; generated if not set."),
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
             usual: "what the cluster has, or \(NodeRun.shardsByDefault)",
             "Shards of each kind; fixed once the kind is registered."),
         Setting(
             "retain", \.retain, .number(0...1 << 40), "entries",
-            "Keep only so many entries of each shard behind its newest checkpoint. Without it, the whole history is kept."
+            "Keep this many entries of each shard before its newest checkpoint. Without it, the whole history "
+                + "is kept."
         ) { $0.node.engine.retainedEntries = $1 },
         Setting(
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,
-            "With --retain, keep up to so many more that a consumer has not acknowledged; 0 waits for no consumer."),
+            "With --retain, keep up to this many more entries for consumers that have not acknowledged them."),
         Setting(
             "checkpoint-entries", \.checkpointEntries, .number(1...1 << 30), "entries",
             sets: \.node.engine.checkpointEntries,
-            "Write the states of a shard's entities after so many entries: a restart reads only what came later."),
+            "Write a shard's checkpoint after this many entries; a restart replays only later ones."),
         Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
-            usual: Logger.Level.info.rawValue, "What is logged: this level and all above it."),
+            usual: Logger.Level.info.rawValue, "The lowest level that is logged."),
         Setting(
             "start-timeout-seconds", \.startTimeoutSeconds, time, "seconds",
             "How long a start waits for a full disk or a locked journal. Without it, as long as it takes."
@@ -125,23 +124,22 @@ extension Setting {
         Setting(
             "hand-over-timeout-seconds", \.handOverTimeoutSeconds, time, "seconds",
             sets: \.node.handOverTimeout.wholeSeconds,
-            "How long a stopping node takes to hand the shards that it owns to others."),
+            "How long a stopping node may take to hand over its shards."),
         Setting(
             "heartbeat-interval-milliseconds", \.heartbeatIntervalMilliseconds, time, "ms",
             sets: \.node.engine.raft.heartbeatInterval.wholeMilliseconds,
-            "How often a shard's owner without news tells its replicas that it is there; at most half of the election timeout."
-        ),
+            "The time between an owner's heartbeats; at most half of the election timeout."),
         Setting(
             "election-timeout-milliseconds", \.electionTimeoutMilliseconds, time, "ms",
             sets: \.node.engine.raft.electionTimeout.wholeMilliseconds,
             "Replicas that hear nothing from their shard's owner for this long, or up to twice as long, elect another."),
         Setting(
             "down-after-seconds", \.downAfterSeconds, time, "seconds", sets: \.node.engine.plan.downAfter.wholeSeconds,
-            "A node that nobody hears from for this long is `down`."),
+            "A node that is silent for this long is `down`."),
         Setting(
             "replace-after-seconds", \.replaceAfterSeconds, time, "seconds",
             sets: \.node.engine.plan.replaceAfter.wholeSeconds,
-            "The shards of a node that nobody hears from for this long are copied to a spare one, if there is any."),
+            "A node that is silent for this long is replaced by a spare one, if there is any."),
     ]
 
     /// Far beyond any use, and far from overflow in nanoseconds.
@@ -151,10 +149,10 @@ extension Setting {
 
     /// Variables other than settings, with their descriptions.
     static let otherVariables = [
-        ("HOLDFAST_CONFIG", "The configuration file of a node where --config is not given."),
-        ("HOLDFAST_CONNECT", "The nodes that commands talk to where --connect is not given."),
+        ("HOLDFAST_CONFIG", "The configuration file of a node, if --config is not given."),
+        ("HOLDFAST_CONNECT", "The nodes that commands connect to, if --connect is not given."),
         ("HOLDFAST_HISTORY", "Where `shell` keeps its history; empty: nowhere."),
-        ("NO_COLOR", "Set to anything, it keeps colour out of tables."),
+        ("NO_COLOR", "Turns colours off if set."),
     ]
 
     /// All variables with our prefix.

@@ -10,10 +10,11 @@ import HoldfastProtocol
 struct ShellCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shell",
-        abstract: "A prompt for quick looks at a cluster.",
+        abstract: "Open an interactive prompt for a cluster.",
         discussion: """
-            `help` lists what it knows. Arrow keys, Ctrl-A/E/K/U/W and Tab edit; the history is kept in ~/.holdfast_history, or in the file that \
-            HOLDFAST_HISTORY names (empty: nowhere). Lines may also be piped in; then the exit code is that of the last one that failed.
+            `help` lists its commands. Arrow keys, Ctrl-A/E/K/U/W and Tab edit; the history is kept in \
+            ~/.holdfast_history, or in the file that HOLDFAST_HISTORY names (empty: nowhere). Lines may also be piped \
+            in; then the exit code is that of the last one that failed.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -44,7 +45,7 @@ struct ShellCommand: AsyncParsableCommand {
         var editor = LineEditor(
             prompt: "\(Program.current.name)> ", words: ShellInterpreter.verbs,
             historyFile: Self.historyFile(ProcessInfo.processInfo.environment))
-        StandardError.line("Connected. `help` lists what this prompt knows, `quit` or Ctrl-D ends it.")
+        StandardError.line("Connected. `help` lists the commands; `quit` or Ctrl-D exits.")
         while case let input = editor.read(), input != .end {
             guard case .line(let line) = input else { continue }
             do {
@@ -123,7 +124,7 @@ struct ShellInterpreter {
         guard let verb = words.first else { return true }
         let arguments = Array(words.dropFirst())
         func require(_ counts: ClosedRange<Int>, _ usage: String) throws {
-            guard counts.contains(arguments.count) else { throw CommandFailure.usage("it is: \(usage)") }
+            guard counts.contains(arguments.count) else { throw CommandFailure.usage("usage: \(usage)") }
         }
         switch verb {
         case "get" where Self.hasCounters:
@@ -159,7 +160,7 @@ struct ShellInterpreter {
         case "quit", "exit": return false
         default:
             let guess = NearestName.of(verb, among: Self.verbs).map { ": did you mean \($0)?" } ?? ";"
-            throw CommandFailure.usage("there is no “\(verb)” here\(guess) `help` lists what there is")
+            throw CommandFailure.usage("there is no “\(verb)” here\(guess) `help` lists the commands")
         }
         return true
     }
@@ -176,7 +177,7 @@ struct ShellInterpreter {
 
     private func increment(_ id: String, by text: String) async throws {
         guard let amount = WholeNumber.parse(text, as: Int64.self) else {
-            throw CommandFailure.usage("“\(text)” is no whole number of 64 bits")
+            throw CommandFailure.usage("“\(text)” is not a whole number of 64 bits")
         }
         // The same id for all attempts, so that the command takes effect once.
         let requestID = UniqueID.random().description
