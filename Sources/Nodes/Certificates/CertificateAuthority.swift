@@ -29,7 +29,7 @@ public struct CertificateAuthority: Sendable {
     ///
     /// - Parameter validity: a certificate that it issues later is valid no longer than the authority.
     public static func make(name: String, validity: ClosedRange<Date>) throws(CertificateError) -> Issued {
-        try CertificateError.wrap("the CA's certificate cannot be made") {
+        try CertificateError.wrap("the CA's certificate cannot be created") {
             let key = Certificate.PrivateKey(P256.Signing.PrivateKey())
             let subject = try Self.subject(name)
             let certificate = try Certificate(
@@ -48,10 +48,10 @@ public struct CertificateAuthority: Sendable {
 
     /// - Throws: unless it is a CA's certificate with its key, in PEM.
     public init(certificatePEM: String, keyPEM: String) throws(CertificateError) {
-        certificate = try CertificateError.wrap("it is no certificate in PEM") {
+        certificate = try CertificateError.wrap("it is not a PEM certificate") {
             try Certificate(pemEncoded: certificatePEM)
         }
-        key = try CertificateError.wrap("it is no private key in PEM") {
+        key = try CertificateError.wrap("it is not a PEM private key") {
             try Certificate.PrivateKey(pemEncoded: keyPEM)
         }
         guard key.publicKey == certificate.publicKey else {
@@ -59,7 +59,7 @@ public struct CertificateAuthority: Sendable {
         }
         guard let constraints = try? certificate.extensions.basicConstraints, case .isCertificateAuthority = constraints
         else {
-            throw CertificateError("the certificate is none of a CA")
+            throw CertificateError("the certificate is not a CA certificate")
         }
     }
 
@@ -69,7 +69,7 @@ public struct CertificateAuthority: Sendable {
         var names: [GeneralName] = []
         var usages: [ExtendedKeyUsage.Usage] = [.clientAuth]
         if case .node(let hosts) = use {
-            guard !hosts.isEmpty else { throw CertificateError("a node's certificate names at least one host") }
+            guard !hosts.isEmpty else { throw CertificateError("a node's certificate needs at least one host") }
             for host in hosts { names.append(try HostName.general(host)) }
             usages.insert(.serverAuth, at: 0)
         }
@@ -77,7 +77,7 @@ public struct CertificateAuthority: Sendable {
             throw CertificateError("the CA itself expires earlier, on \(certificate.notValidAfter.formatted(.iso8601))")
         }
         let (hosts, purposes) = (names, usages)
-        return try CertificateError.wrap("the certificate cannot be made") {
+        return try CertificateError.wrap("the certificate cannot be created") {
             let own = Certificate.PrivateKey(P256.Signing.PrivateKey())
             let certificate = try Certificate(
                 version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: own.publicKey,
@@ -119,5 +119,38 @@ public struct CertificateError: Error, Hashable, Sendable, CustomStringConvertib
 
     static func wrap<Value>(_ what: String, _ body: () throws -> Value) throws(CertificateError) -> Value {
         do { return try body() } catch { throw CertificateError("\(what): \(error)") }
+    }
+}
+
+/// A host as a certificate names it.
+enum HostName {
+    /// - Throws: for text that is neither an IP address nor a name of DNS (RFC 1123 §2.1), with an optional `*.` before
+    ///   it.
+    static func general(_ host: String) throws(CertificateError) -> GeneralName {
+        if let bytes = address(host) { return .ipAddress(ASN1OctetString(contentBytes: bytes[...])) }
+        let name = host.hasPrefix("*.") ? host.dropFirst(2) : host[...]
+        let labels = name.split(separator: ".", omittingEmptySubsequences: false)
+        let isName =
+            name.utf8.count <= 253
+            && labels.allSatisfy { label in
+                (1...63).contains(label.utf8.count) && label.first != "-" && label.last != "-"
+                    && label.utf8.allSatisfy { byte in
+                        byte == UInt8(ascii: "-") || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
+                            || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
+                    }
+            }
+        guard isName else {
+            let hint = host.contains(":") ? "; a port or brackets are no part of it" : ""
+            throw CertificateError("“\(host.prefix(300))” is neither the name of a host nor an IP address\(hint)")
+        }
+        return .dnsName(host.lowercased())
+    }
+
+    private static func address(_ host: String) -> [UInt8]? {
+        for (family, count) in [(AF_INET, 4), (AF_INET6, 16)] {
+            var bytes = [UInt8](repeating: 0, count: count)
+            if inet_pton(family, host, &bytes) == 1 { return bytes }
+        }
+        return nil
     }
 }

@@ -37,27 +37,37 @@ package final class Lifeline: Sendable {
         writing.withLock { writing in
             if writing == nil { writing = Self.start() }
             guard let file = writing else { return }
-            let bytes = Array(line.utf8)
-            // Shorter than PIPE_BUF: written whole or not at all.
-            while write(file, bytes, bytes.count) < 0, errno == EINTR {}
+            _ = writeAll(Array(line.utf8), to: file)
         }
     }
 
     private static func start() -> Int32? {
         // If the script is gone, a write must fail instead of raising a signal.
         signal(SIGPIPE, SIG_IGN)
-        var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { return nil }
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        defer { close(ends[0]) }
-        let environment = ProcessInfo.processInfo.environment.map { "\($0.key)=\($0.value)" }
-        guard
-            (try? Spawn.start(
-                ["/bin/sh", "-c", script], environment: environment, input: ends[0], output: nil, errors: nil)) != nil
-        else {
-            close(ends[1])
-            return nil
-        }
-        return ends[1]
+        return try? Spawn.shell(script, output: nil, errors: nil).input
     }
+}
+
+/// A new folder that is deleted when this process ends in any way, including `kill -9`, unless `keep` is called.
+package struct TemporaryFolder: Sendable {
+    package let path: String
+    /// Tells `Lifeline` that the folder stays.
+    private var keepFile: String { path + "/over" }
+
+    /// - Parameter name: what the folder is for, as its name begins.
+    package init(_ name: String) throws {
+        path =
+            FileManager.default.temporaryDirectory.appendingPathComponent(
+                "\(name)-\(UUID().uuidString.prefix(8).lowercased())"
+            ).path
+        let quoted = "'" + path.replacingOccurrences(of: "'", with: #"'\''"#) + "'"
+        // The path becomes part of a line for the shell.
+        if !path.contains("\n") { Lifeline.shared.undoAtEnd("[ -e \(quoted)/over ] || rm -rf \(quoted)") }
+        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+    }
+
+    package func delete() { try? FileManager.default.removeItem(atPath: path) }
+
+    /// Keeps the folder after this process has ended.
+    package func keep() { _ = FileManager.default.createFile(atPath: keepFile, contents: nil) }
 }

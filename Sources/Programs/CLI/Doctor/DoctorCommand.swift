@@ -1,28 +1,31 @@
 import ArgumentParser
 import Foundation
+import HoldfastGateway
+import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract:
-            "Say what is wrong with this machine, a node's folder or configuration, or a cluster, and what to do.",
+        abstract: "Check this machine, a node's folder and configuration, or a cluster.",
         discussion: """
-            Looks at the machine and at what the options name, changes nothing, and works beside a running node. Flushes are measured in the folder \
-            with a file that is deleted again. The variables of `node` count as they do there. Without options, a cluster at \
-            \(ClusterOptions.defaultAddress) is looked at as well, if there is one.
+            Checks the machine and whatever the options name; the node may be running. Changes nothing, except for a \
+            temporary file that measures flushes. Reads the same variables as `node`. Without options, it also checks \
+            the cluster at \(ClusterOptions.defaultAddress), if there is one.
 
-            One line a check: `ok`; `note` for what is good to know; `problem` with what to do. Exit code 1 if there is a problem.
+            Prints one line for each check: `ok`, `note`, or `problem` with advice. Exits with 1 if there is a \
+            problem.
             """)
 
     @Option(
-        help: ArgumentHelp("A node's folder. Else what the configuration names.", valueName: "dir"),
+        help: ArgumentHelp("A node's folder. Default: the configured one.", valueName: "dir"),
         completion: .directory)
     var data: String?
 
     @Option(
-        help: ArgumentHelp("A node's configuration file. Else HOLDFAST_CONFIG.", valueName: "file"), completion: .file()
+        help: ArgumentHelp("A node's configuration file. Default: HOLDFAST_CONFIG.", valueName: "file"),
+        completion: .file()
     )
     var config: String?
 
@@ -42,12 +45,12 @@ struct DoctorCommand: AsyncParsableCommand {
             // The next checks may take long.
             if !output.json { StandardOutput.flush() }
         }
-        add(MachineReading.take().findings)
-        let configuration = await ConfigurationReading.take(
+        add(MachineChecks.take().findings)
+        let configuration = await ConfigurationChecks.take(
             file: config, data: data, environment: ProcessInfo.processInfo.environment)
         add(configuration.findings)
-        add(await CertificateReading.take([configuration.tls, certificates]).flatMap(\.findings))
-        if let folder = configuration.data { add(FolderReading.take(folder).findings) }
+        add(await CertificateChecks.take([configuration.tls, certificates]).flatMap(\.findings))
+        if let folder = configuration.data { add(FolderChecks.take(folder).findings) }
         add(await clusterFindings())
 
         let problems = findings.count { !$0.well }
@@ -63,24 +66,218 @@ struct DoctorCommand: AsyncParsableCommand {
         var checks: [Finding]
     }
 
-    /// Whether a cluster was named, so that it must answer.
-    private var isClusterNamed: Bool {
-        !cluster.connect.isEmpty || !(ProcessInfo.processInfo.environment["HOLDFAST_CONNECT"] ?? "").isEmpty
-    }
-
     private func clusterFindings() async -> [Finding] {
-        guard isClusterNamed || (data == nil && config == nil) else { return [] }
-        let limit = isClusterNamed ? cluster.limit : min(cluster.limit, .seconds(1))
+        guard cluster.isNamed || (data == nil && config == nil) else { return [] }
+        let limit = cluster.isNamed ? cluster.limit : min(cluster.limit, .seconds(1))
         do {
             return try await cluster.withCluster(within: limit) {
-                await ClusterReading.take($0, timeout: cluster.limit).findings
+                await ClusterChecks.take($0, timeout: cluster.limit).findings
             }
         } catch {
-            let reason = Invocation.failure(from: error)?.message ?? "\(error)"
-            guard isClusterNamed else {
-                return [.well(.cluster, "no cluster was looked at: \(reason)", "Use --connect for that.")]
+            let reason = CommandFailure.describing(error).message
+            guard cluster.isNamed else {
+                return [.ok(.cluster, "no cluster was checked: \(reason)", "Use --connect for that.")]
             }
             return [.problem(.cluster, reason, nil)]
         }
+    }
+}
+
+/// The result of one check of `doctor`.
+struct Finding: Encodable, Hashable {
+    enum Check: String, Encodable, CaseIterable {
+        case sqlite
+        case openFiles = "open-files"
+        case configuration, certificates, folder, journal
+        case fileSystem = "file-system"
+        case space, flushes, cluster, members, shards, clocks, disks, versions, kinds, outbox, timers, effects
+    }
+
+    var check: Check
+    /// Whether nothing has to be done.
+    var well: Bool
+    var message: String
+    /// What to do, in whole sentences; nil if the error's message says it. If all is well, useful information.
+    var advice: String?
+
+    static func ok(_ check: Check, _ message: String, _ advice: String? = nil) -> Finding {
+        Finding(check: check, well: true, message: message, advice: advice)
+    }
+
+    static func problem(_ check: Check, _ message: String, _ advice: String?) -> Finding {
+        Finding(check: check, well: false, message: message, advice: advice)
+    }
+
+    private static let nameWidth = Check.allCases.map(\.rawValue.count).max() ?? 0
+
+    /// `problem  file-system    data/1 is on tmpfs, which … Put the folder on a disk.`
+    func line(hasColor: Bool) -> String {
+        let (word, style): (String, TextStyle) =
+            !well ? ("problem", .red) : advice != nil ? ("note", .yellow) : ("ok", .green)
+        func padded(_ text: String, _ width: Int) -> String {
+            String(repeating: " ", count: max(0, width - text.count) + 2)
+        }
+        return (hasColor ? style.applied(to: word) : word) + padded(word, 7) + check.rawValue
+            + padded(check.rawValue, Self.nameWidth)
+            + Printable.text(message + (advice.map { (message.hasSuffix(".") ? " " : ". ") + $0 } ?? ""))
+    }
+
+    /// `a`, `a and b`, `a, b and 7 more`.
+    static func list(_ items: [String], shown: Int = 3) -> String {
+        var items = items
+        if items.count > shown + 1 { items.replaceSubrange(shown..., with: ["\(items.count - shown) more"]) }
+        guard let last = items.popLast() else { return "" }
+        return items.isEmpty ? last : items.joined(separator: ", ") + " and " + last
+    }
+}
+
+/// Limits of this machine that concern every node.
+struct MachineChecks {
+    /// The version of SQLite that this program uses.
+    var sqlite: String
+    /// How many files a process may have open; a connection is one.
+    var openFiles: UInt64
+
+    static func take() -> MachineChecks {
+        var limit = rlimit()
+        #if canImport(Glibc)
+            let result = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+        #else
+            let result = getrlimit(RLIMIT_NOFILE, &limit)
+        #endif
+        return MachineChecks(sqlite: JournalFile.sqliteVersion, openFiles: result == 0 ? UInt64(limit.rlim_cur) : .max)
+    }
+
+    var findings: [Finding] { [sqliteFinding, openFilesFinding] }
+
+    // MARK: SQLite
+
+    private var sqliteFinding: Finding {
+        guard Self.hasWALResetBug(sqlite) else {
+            return .ok(.sqlite, "SQLite \(sqlite) has no known bug that affects journals")
+        }
+        return .ok(
+            .sqlite, "SQLite \(sqlite) has the WAL-reset bug (https://sqlite.org/wal.html#walresetbug)",
+            "Nodes are safe from it, as each writes its journal through one connection; let no other program "
+                + "write to it.")
+    }
+
+    /// Versions from 3.7.0 to 3.51.2, except 3.44.6 and 3.50.7.
+    static func hasWALResetBug(_ version: String) -> Bool {
+        let parts = version.split(separator: ".").map { Int($0) ?? 0 }
+        func isBefore(_ other: [Int]) -> Bool { parts.lexicographicallyPrecedes(other) }
+        let hasFix =
+            !isBefore([3, 51, 3]) || (!isBefore([3, 50, 7]) && isBefore([3, 51]))
+            || (!isBefore([3, 44, 6]) && isBefore([3, 45]))
+        return !isBefore([3, 7]) && !hasFix
+    }
+
+    // MARK: Open files
+
+    /// With fewer, a node has no room for its journal, its peers and a few clients.
+    private static let openFilesMin: UInt64 = 256
+    /// Enough for the largest number of clients, and the node's own files.
+    private static let openFilesEnough: UInt64 = 10_240
+
+    private var openFilesFinding: Finding {
+        let count = openFiles > 1 << 30 ? "any number of files" : "\(ProgressBar.grouped(Int64(openFiles))) files"
+        let message = "a process started here may have \(count) open"
+        let advice = "Raise it with `ulimit -n 65536`; a service has its own limit (LimitNOFILE under systemd)."
+        if openFiles < Self.openFilesMin {
+            return .problem(.openFiles, message + ", too few for a node: each connection takes one", advice)
+        }
+        if openFiles < Self.openFilesEnough {
+            return .ok(
+                .openFiles, message + "; each connection takes one, and further connections have to wait", advice)
+        }
+        return .ok(.openFiles, message)
+    }
+}
+
+/// A node's configuration, read as by `node`.
+struct ConfigurationChecks {
+    /// The node's folder, from the configuration or the option.
+    var data: String?
+    /// The node's certificates.
+    var tls: TLSFiles?
+    var findings: [Finding] = []
+
+    static func take(file: String?, data: String?, environment: [String: String]) async -> ConfigurationChecks {
+        let file = file ?? environment.nonEmpty("HOLDFAST_CONFIG")
+        // An operator's environment may have variables with certificates for commands, which are not a node's.
+        let isNode = file != nil || !(environment[Setting.variable("data")] ?? "").isEmpty
+        var reading = ConfigurationChecks(data: data)
+        guard isNode else { return reading }
+        do {
+            let options = data.map { ["data": $0] } ?? [:]
+            let resolved = try SettingSources(options: options, environment: environment, file: file).resolve()
+            reading.data = resolved.settings.data
+            reading.findings = resolved.unknownVariables.map { unknown in
+                .problem(
+                    .configuration, "the variable \(unknown.variable) is not a setting, and is ignored",
+                    "If \(unknown.nearest) was meant, rename it.")
+            }
+            reading.tls = try await check(resolved.settings)
+            reading.findings.append(
+                .ok(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
+        } catch {
+            let reason = CommandFailure.describing(error).message
+            reading.findings.append(.problem(.configuration, "no node starts with these settings: \(reason)", nil))
+        }
+        return reading
+    }
+
+    /// - Throws: the errors of a start before it uses the folder or a port.
+    private static func check(_ settings: NodeSettings) async throws -> TLSFiles? {
+        var settings = settings
+        // The command line of `node` may set it.
+        settings.data = settings.data ?? "data"
+        try settings.check()
+        let configuration = try settings.configuration(logger: .silent)
+        try await configuration.check()
+        if let gateway = settings.gatewayConfiguration(beside: configuration) {
+            _ = try GatewayEntrance(unreserved: gateway)
+        }
+        return configuration.tls
+    }
+}
+
+/// A certificate, and the time of the check.
+struct CertificateChecks {
+    var term: CertificateTerm
+    /// Seconds since 1970.
+    var now: Int64
+
+    /// The certificates of a configuration or of this command's options. Errors in them are reported elsewhere.
+    static func take(_ files: [TLSFiles?]) async -> [CertificateChecks] {
+        var readings: [CertificateChecks] = []
+        let now = Int64(Date().timeIntervalSince1970)
+        for files in files.compactMap({ $0 }) {
+            for term in (try? await files.terms()) ?? [] where !readings.contains(where: { $0.term == term }) {
+                readings.append(CertificateChecks(term: term, now: now))
+            }
+        }
+        return readings
+    }
+
+    var findings: [Finding] { [finding] }
+
+    private var finding: Finding {
+        let (file, end) = (term.file, Self.day(term.end))
+        let advice = "Replace it (`holdfast certificates`, or your own CA); nodes reload it without a restart."
+        return switch term.standing(at: now) {
+        case .valid: .ok(.certificates, "\(file) is valid until \(end)")
+        case .endsSoon:
+            .problem(.certificates, "\(file) is valid until \(end) only; then connections with it are refused", advice)
+        case .ended: .problem(.certificates, "\(file) has expired on \(end); connections with it are refused", advice)
+        case .early:
+            .problem(
+                .certificates, "\(file) is not yet valid; it begins on \(Self.day(term.begin))",
+                "Check this machine's clock. If it is right, replace the certificate.")
+        }
+    }
+
+    private static func day(_ time: Int64) -> String {
+        Date(timeIntervalSince1970: Double(time)).formatted(.iso8601.year().month().day())
     }
 }

@@ -1,28 +1,31 @@
 import ArgumentParser
-import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
+import HoldfastProcesses
+import HoldfastProtocol
+import Synchronization
 
-struct EventsFollow: AsyncParsableCommand {
+struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "follow",
-        abstract: "List the events of a kind, or of one entity, and go on as they happen.",
+        abstract: "Print the events of a kind, or of one entity, and wait for new ones.",
         discussion: """
-            The events of an entity come in their order. Those of a kind come shard by shard: between entities of different shards there is no order. \
-            Ctrl-C ends it, and says where to go on: with --after, nothing is shown twice and nothing is missed. While the cluster cannot be \
-            reached, it is waited for. With --json, the last event of each batch of a kind has the position behind it.
+            Events are ordered within a shard, but not across shards. If the cluster is unreachable, the command \
+            waits for it. Ctrl-C prints a position from which --after continues without gaps or duplicates. With \
+            --json, the last event of each batch of a kind includes that position.
 
-            With --consumer the cluster keeps the position: anybody who reads under the name next goes on behind what was dealt with. The newest reader has \
-            the name; the one before it ends with 65. With --shared as well, all that are started so divide the kind's shards among them.
+            With --consumer, the cluster stores the position, and the next reader with that name continues after the \
+            last processed event. A new reader replaces the previous one, which exits with 65. With --shared, the \
+            readers divide the kind's shards instead.
 
-            With --exec a command of yours deals with the events: it is run with some of them on its standard input, one a line, and exit code 0 says that they \
-            are dealt with. After any other one it is run with the same events again.
+            With --exec, your command gets batches of events on standard input, one a line. Exit code 0 acknowledges \
+            the batch; after any other, the command gets the same batch again.
 
-            Without --exec an event is dealt with when it is printed; in a pipe, when its reader comes for the next one. That is right for a program that takes \
-            a line, does its work and takes the next line. One that reads ahead, as with threads or another pipe behind it, loses events if it crashes: run it with \
-            --exec.
+            Without --exec, an event counts as processed when it is printed or, in a pipe, when the next one is read. \
+            A program that reads ahead, with threads or through another pipe, loses events if it crashes: use --exec \
+            for it.
             """)
 
     @Argument(help: "The entities' kind, as in counter.")
@@ -33,7 +36,7 @@ struct EventsFollow: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Only what comes behind this: a position of the kind's feed, or now; with an id, a revision.",
+            "Start after this feed position, or now; with an id, after this revision.",
             valueName: "position"))
     var after: String?
 
@@ -42,21 +45,17 @@ struct EventsFollow: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Go on where the last reader of this name stopped; --after is then where a new one begins.",
+            "Continue from this consumer's position; --after only applies to a new one.",
             valueName: "name"))
     var consumer: String?
 
-    @Flag(help: "Divide the events with the other readers of the consumer's name.")
+    @Flag(help: "Share the events with the consumer's other readers.")
     var shared = false
 
-    @Option(
-        help: ArgumentHelp(
-            "Run this shell command with the consumer's events; they are acknowledged when it ends with 0.",
-            valueName: "command"))
+    @Option(help: ArgumentHelp("Pass the consumer's events to this shell command.", valueName: "command"))
     var exec: String?
 
-    @Option(
-        help: ArgumentHelp("Events for one run of the command at most.", valueName: "n"), transform: WholeNumber.option)
+    @Option(help: ArgumentHelp("The most events for one run of --exec.", valueName: "n"), transform: WholeNumber.option)
     var batch = 100
 
     @OptionGroup var cluster: ClusterOptions
@@ -67,10 +66,10 @@ struct EventsFollow: AsyncParsableCommand {
             throw ValidationError("a consumer reads the events of a whole kind: leave out \(id!), or --consumer.")
         }
         guard !shared || consumer != nil else {
-            throw ValidationError("--shared is for the readers of one name: give it with --consumer NAME.")
+            throw ValidationError("--shared needs --consumer NAME.")
         }
         guard exec == nil || consumer != nil else {
-            throw ValidationError("--exec is for a consumer, whose position it moves: give it with --consumer NAME.")
+            throw ValidationError("--exec needs --consumer NAME.")
         }
         guard (1...4_096).contains(batch) else {
             throw ValidationError("--batch is \(batch); it must be 1 to 4096.")
@@ -83,16 +82,16 @@ struct EventsFollow: AsyncParsableCommand {
     private var revision: UInt64? { after.flatMap { WholeNumber.parse($0, as: UInt64.self) } }
 
     func run() async throws {
-        let shown = LastShown(after)
+        let shown = OutputPosition(after)
         let progress = ConsumerProgress()
         try await withThrowingTaskGroup(of: Void.self) { group in
             // Started first, as connecting to the cluster may take long.
             group.addTask {
-                await Interruption.obey { _ in
+                await Interruption.handle { _ in
                     if exec != nil, shown.isBusy, StandardError.isTerminal {
                         StandardError.line("\nWaiting for the command to end. Ctrl-C again ends it at once.")
                     }
-                    let last = await shown.close(isPatient: exec != nil)
+                    let last = await shown.close(waitsWithoutLimit: exec != nil)
                     if consumer != nil { await finish(progress) }
                     end(after: last)
                 }
@@ -117,14 +116,14 @@ struct EventsFollow: AsyncParsableCommand {
     private func end(after last: String?) -> Never {
         if StandardError.isTerminal, consumer == nil, let last {
             StandardError.line(
-                "\nGo on with: \(Program.current.name) events follow \(kind)\(id.map { " \($0)" } ?? "") --after \(last)"
-            )
+                "\nContinue with: \(Program.current.name) events follow \(kind)\(id.map { " \($0)" } ?? "") "
+                    + "--after \(last)")
         }
         CommandExit.done.exit()
     }
 
     /// Events that cannot be acknowledged in time come again.
-    func finish(_ progress: ConsumerProgress) async {
+    private func finish(_ progress: ConsumerProgress) async {
         await withTaskGroup(of: Void.self) { group in
             group.addTask { try? await progress.end() }
             group.addTask { try? await Task.sleep(for: .seconds(2)) }
@@ -133,11 +132,11 @@ struct EventsFollow: AsyncParsableCommand {
         }
     }
 
-    private func follow(_ id: String, _ cluster: Cluster, _ shown: LastShown) async throws {
-        var reading = EventReading(kind: kind, id: id, after: revision ?? 0)
-        try await goOn(every: .milliseconds(200)) {
-            let (events, isLast) = try await reading.next(of: cluster, timeout: self.cluster.limit)
-            let isShown = await shown.advance(to: "\(reading.after)") {
+    private func follow(_ id: String, _ cluster: Cluster, _ shown: OutputPosition) async throws {
+        var reader = EventReader(kind: kind, id: id, after: revision ?? 0)
+        try await poll(every: .milliseconds(200)) {
+            let (events, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
+            let isShown = await shown.advance(to: "\(reader.after)") {
                 output.show(events, kind: kind, id: id, types: type)
                 if !events.isEmpty { StandardOutput.flush() }
             }
@@ -145,20 +144,14 @@ struct EventsFollow: AsyncParsableCommand {
         }
     }
 
-    var start: FeedStart {
-        get throws {
-            switch after {
-            case nil: .oldest
-            case "now": .now
-            case .some(let text): .after(try FeedPosition(text))
-            }
-        }
+    private var start: FeedStart {
+        get throws { try FeedStart(argument: after ?? "oldest") }
     }
 
-    private func followKind(_ cluster: Cluster, _ shown: LastShown) async throws {
+    private func followKind(_ cluster: Cluster, _ shown: OutputPosition) async throws {
         let start = try start
         var batches: FeedBatches?
-        try await goOn(every: .milliseconds(50)) {
+        try await poll(every: .milliseconds(50)) {
             if batches == nil {
                 let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
                 batches = FeedBatches(questions, from: start, types: type, limit: 4_096)
@@ -173,7 +166,7 @@ struct EventsFollow: AsyncParsableCommand {
     }
 
     /// Calls `body` until the task is cancelled, without a pause if it returns true.
-    func goOn(every interval: Duration, _ body: () async throws -> Bool) async throws {
+    private func poll(every interval: Duration, _ body: () async throws -> Bool) async throws {
         var isWaiting = false
         while !Task.isCancelled {
             var hasMore = false
@@ -190,5 +183,151 @@ struct EventsFollow: AsyncParsableCommand {
             }
             if !hasMore { try? await Task.sleep(for: interval) }
         }
+    }
+
+    // MARK: Consumers
+
+    /// An event is acknowledged when it has been processed, not when it has been written.
+    private func follow(as name: String, _ cluster: Cluster, _ shown: OutputPosition, _ progress: ConsumerProgress)
+        async throws
+    {
+        var reader = ConsumerReader(
+            name: name, kind: kind, types: type, isShared: shared, limit: exec == nil ? 4_096 : batch, cluster: cluster,
+            timeout: self.cluster.limit, start: try start, progress: progress)
+        var pipe = PipedEvents()
+        var pause = Self.pauses.lowerBound
+        try await poll(every: .milliseconds(50)) {
+            // The command is ending and gives up the name.
+            guard shown.isOpen else { return false }
+            if exec == nil, OutputReader.isProgram, OutputReader.state == .isGone { await leave(progress) }
+            // Must succeed before the worker gets more events.
+            if exec != nil { try await progress.acknowledge() }
+            guard let batch = try await reader.next() else { return false }
+            do {
+                if let exec, !batch.events.isEmpty {
+                    guard try await run(exec, batch, shown, pause) else {
+                        reader.goBack()
+                        pause = min(pause * 2, Self.pauses.upperBound)
+                        return true
+                    }
+                    pause = Self.pauses.lowerBound
+                } else if exec == nil, OutputReader.isProgram {
+                    guard try await pipe.write(batch, output.lines(batch, kind: kind), &reader, shown) else {
+                        if OutputReader.state == .isGone { await leave(progress) }
+                        return true
+                    }
+                    return batch.hasMore
+                } else {
+                    let isShown = await shown.advance {
+                        for line in output.lines(batch, kind: kind) { StandardOutput.line(line) }
+                        if !batch.events.isEmpty {
+                            StandardOutput.flush()
+                            OutputReader.sync()
+                        }
+                    }
+                    guard isShown else { return false }
+                }
+                reader.pass(batch.position)
+                progress.done(through: batch.position)
+                try await progress.acknowledgeIfDue()
+            } catch {
+                // So that the rest of the batch is read again.
+                reader.goBack()
+                throw error
+            }
+            return batch.hasMore
+        }
+    }
+
+    /// The pause after a failed run; it doubles with each one.
+    private static let pauses: ClosedRange<Duration> = .milliseconds(500)...(.seconds(30))
+
+    /// - Returns: whether the command has processed the events.
+    private func run(_ command: String, _ batch: FeedBatch, _ shown: OutputPosition, _ pause: Duration) async throws
+        -> Bool
+    {
+        var status = ExitStatus.code(0)
+        let input = output.lines(batch, kind: kind).map { $0 + "\n" }.joined()
+        let hasRun = try await shown.advance { status = try await runShell(command, input: Array(input.utf8)) }
+        guard hasRun, status != .code(0) else { return hasRun }
+        StandardError.line(
+            "The command ended with \(status): its events (\(batch.events.count)) are not acknowledged, and it "
+                + "is run with them again in \(pause).")
+        // In short steps, as `events follow` may be stopped meanwhile.
+        let end = ContinuousClock.now + pause
+        while shown.isOpen, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }
+        return false
+    }
+
+    /// Ends this command, as its output has no reader any more.
+    private func leave(_ progress: ConsumerProgress) async -> Never {
+        await finish(progress)
+        CommandExit.done.exit()
+    }
+}
+
+/// Writes events into a pipe one by one. When its reader takes an event, it has processed the one before.
+private struct PipedEvents {
+    /// The shard of the last event that the reader has taken, and the place before that event.
+    private var open: (shard: Int, place: LogPlace?)?
+
+    /// - Returns: false if it stopped before the end of the batch.
+    mutating func write(_ batch: FeedBatch, _ lines: [String], _ reader: inout ConsumerReader, _ shown: OutputPosition)
+        async throws -> Bool
+    {
+        let positions = BatchPositions(batch)
+        for (offset, line) in lines.enumerated() {
+            let isWritten = await shown.advance {
+                StandardOutput.line(line)
+                StandardOutput.flush()
+            }
+            guard isWritten, await OutputReader.wait(while: { shown.isOpen }) == .hasTaken else { return false }
+            let (before, shard) = (positions.position(behind: offset), batch.events[offset].shard)
+            open = (shard, before.places[shard])
+            reader.pass(positions.position(behind: offset + 1))
+            reader.progress.done(through: before)
+            try await reader.progress.acknowledgeIfDue()
+            if try await reader.hasMoved() { return false }
+        }
+        reader.pass(batch.position)
+        var done = batch.position
+        if let open { done.places[open.shard] = open.place }
+        reader.progress.done(through: done)
+        try await reader.progress.acknowledgeIfDue()
+        return true
+    }
+}
+
+/// The revision or position up to which everything is printed.
+final class OutputPosition: Sendable {
+    private let place: Mutex<String?>
+    private let isWriting = Atomic(false)
+    private let isClosed = Atomic(false)
+
+    init(_ place: String?) { self.place = Mutex(place) }
+
+    /// - Parameter next: the place after what `write` prints; nil to keep the last one.
+    /// - Returns: false, without calling `write`, after `close`.
+    func advance(to next: String? = nil, _ write: () async throws -> Void) async rethrows -> Bool {
+        isWriting.store(true, ordering: .sequentiallyConsistent)
+        defer { isWriting.store(false, ordering: .sequentiallyConsistent) }
+        guard isOpen else { return false }
+        try await write()
+        if let next { place.withLock { $0 = next } }
+        return true
+    }
+
+    var isBusy: Bool { isWriting.load(ordering: .sequentiallyConsistent) }
+    var isOpen: Bool { !isClosed.load(ordering: .sequentiallyConsistent) }
+
+    /// Stops printing. Waits a moment for the current output, which blocks if its reader has stopped reading.
+    func close(waitsWithoutLimit: Bool = false) async -> String? {
+        isClosed.store(true, ordering: .sequentiallyConsistent)
+        var rounds = 0
+        while isBusy, waitsWithoutLimit || rounds < 50 {
+            rounds += 1
+            try? await Task.sleep(for: .milliseconds(10))
+        }
+        return place.withLock { $0 }
     }
 }

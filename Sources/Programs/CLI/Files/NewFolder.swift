@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJournal
 import HoldfastOperations
+import HoldfastProcesses
 import Synchronization
 
 /// Creates a folder completely or not at all: as a draft that is then moved into place.
@@ -29,15 +30,15 @@ final class NewFolder {
         while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed.removeLast() }
         self.path = trimmed
         self.purpose = purpose
-        let name = Leftovers.name(for: purpose)
+        let name = Drafts.name(for: purpose)
         var isFolder: ObjCBool = false
         isInside = FileManager.default.fileExists(atPath: trimmed, isDirectory: &isFolder)
         if isInside {
-            guard isFolder.boolValue else { throw .usage("\(path) is a file; a \(purpose) makes a folder") }
+            guard isFolder.boolValue else { throw .usage("\(path) is a file, not a folder") }
             draft = "\(trimmed)/.\(name)"
         } else {
             if (try? FileManager.default.destinationOfSymbolicLink(atPath: trimmed)) != nil {
-                throw .usage("\(path) is a link that leads nowhere; name the folder itself, or make it first")
+                throw .usage("\(path) is a broken link; name the folder itself, or create it first")
             }
             draft = "\(trimmed).\(name)"
         }
@@ -45,41 +46,38 @@ final class NewFolder {
             beside: draft, prefix: isInside ? "." : "\(URL(fileURLWithPath: trimmed).lastPathComponent).",
             purpose: purpose)
         if isInside {
-            let content: [String]
-            do { content = try FileManager.default.contentsOfDirectory(atPath: trimmed) } catch {
-                throw CommandFailure(
-                    .journal, "cannot-write", "\(path) cannot be read: \(DurableFile.reason(error)). Nothing was made.")
-            }
-            guard Self.ignored.isSuperset(of: content) else {
-                if content.contains(where: { Leftovers.isName($0, prefix: ".", purpose: purpose) }) {
-                    throw CommandFailure(
-                        .unavailable, "in-use",
-                        "another \(purpose) is at work in \(path). Nothing was made; wait for it, or name another folder."
-                    )
-                }
-                throw .usage(
-                    "\(path) is not empty, and may be in use; a \(purpose) replaces nothing: name a new folder")
-            }
+            try requireEmpty()
         } else {
-            let parent = DurableFile.parent(of: trimmed)
-            do {
-                try FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
-            } catch {
-                throw CommandFailure(
-                    .journal, "cannot-write",
-                    "\(path) cannot be made: its parent \(parent) cannot: \(DurableFile.reason(error)). Nothing was made."
-                )
-            }
+            try DurableFile.makeFolder(DurableFile.parent(of: trimmed), otherwise: "Name another place.")
         }
-        Leftovers.add(draft)
+        try createDraft()
+    }
+
+    private func requireEmpty() throws(CommandFailure) {
+        let content: [String]
+        do { content = try FileManager.default.contentsOfDirectory(atPath: path) } catch {
+            throw CommandFailure.cannotWrite("\(path) cannot be read: \(DurableFile.reason(error)). Nothing was made.")
+        }
+        guard Self.ignored.isSuperset(of: content) else {
+            if content.contains(where: { Drafts.isName($0, prefix: ".", purpose: purpose) }) {
+                throw CommandFailure(
+                    .unavailable, "in-use",
+                    "another \(purpose) is running in \(path). Nothing was made; wait for it, or name another folder.")
+            }
+            throw .usage("\(path) is not empty, and may be in use: name a new folder")
+        }
+    }
+
+    private func createDraft() throws(CommandFailure) {
+        Drafts.add(draft)
         repeat {
             guard mkdir(draft, 0o700) == 0 else {
                 let code = errno
-                let place = isInside ? path : DurableFile.parent(of: trimmed)
+                let place = isInside ? path : DurableFile.parent(of: path)
                 throw CommandFailure(
                     .journal, DurableFile.name(code),
-                    "nothing can be made in \(place): \(errorText(code)). Nothing was made. Name another place, or let this user write there; a folder "
-                        + "that is there already and empty needs no right to its parent.")
+                    "\(place) cannot be written: \(errorText(code)). Nothing was made. Let this user write "
+                        + "there, or name an empty folder that is writable.")
             }
             if lock >= 0 { close(lock) }
             lock = open(draft, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -94,14 +92,14 @@ final class NewFolder {
     func moveIntoPlace() throws(CommandFailure) {
         try DurableFile.flushFolder(draft)
         if isInside { try moveFilesUp() } else { try moveFolder() }
-        Leftovers.remove(draft)
+        Drafts.remove(draft)
     }
 
     private func moveFolder() throws(CommandFailure) {
         // Another process may have created the folder since. A rename would replace it, even if it is a mount point or
         // a working directory.
         guard !FileManager.default.fileExists(atPath: path) else {
-            throw .usage("\(path) is there by now; a \(purpose) replaces nothing: name a new folder")
+            throw .usage("\(path) was created meanwhile by another program: name a new folder")
         }
         try DurableFile.rename(draft, to: path)
     }
@@ -112,7 +110,7 @@ final class NewFolder {
         for name in content.sorted(by: { (order($0), $0) < (order($1), $1) }) {
             if order(name) > 0 { try DurableFile.flushFolder(path) }
             guard !FileManager.default.fileExists(atPath: "\(path)/\(name)") else {
-                throw .usage("\(path)/\(name) is there by now; a \(purpose) replaces nothing: name a new folder")
+                throw .usage("\(path)/\(name) was created meanwhile by another program: name a new folder")
             }
             guard Foundation.rename("\(draft)/\(name)", "\(path)/\(name)") == 0 else { throw DurableFile.failed(path) }
         }
@@ -125,20 +123,26 @@ final class NewFolder {
         guard let error = error as? JournalError, [.full, .noSpace].contains(error.code) else { return error }
         return CommandFailure(
             .journal, "full",
-            "The disk is full: \(path) could not be written, and nothing was kept. Free space there, or name another place."
-        )
+            "The disk is full: \(path) could not be written, and nothing was kept. Free space there, or name "
+                + "another place.")
+    }
+
+    /// Runs `body`, which writes the draft and moves it into place. Deletes the draft if it does not get that far.
+    func fill<Value>(_ body: (NewFolder) throws -> Value) throws -> Value {
+        defer { discard() }
+        do { return try body(self) } catch { throw explaining(error) }
     }
 
     func discard() {
         try? FileManager.default.removeItem(atPath: draft)
-        Leftovers.remove(draft)
+        Drafts.remove(draft)
     }
 
     /// Deletes drafts of killed processes for the same folder.
     private static func deleteStale(beside draft: String, prefix: String, purpose: String) {
         let folder = DurableFile.parent(of: draft)
         for name in (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
-        where Leftovers.isName(name, prefix: prefix, purpose: purpose) {
+        where Drafts.isName(name, prefix: prefix, purpose: purpose) {
             let stale = "\(folder)/\(name)"
             let descriptor = open(stale, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
             guard descriptor >= 0 else { continue }

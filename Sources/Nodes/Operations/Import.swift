@@ -1,0 +1,286 @@
+internal import Foundation
+internal import HoldfastDirectory
+internal import HoldfastEngine
+internal import HoldfastJSON
+internal import HoldfastJournal
+internal import HoldfastPrimitives
+internal import HoldfastProcesses
+internal import HoldfastProtocol
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// Writes a new journal from the lines of an export, and checks each line.
+package struct Importer {
+    package struct Summary: Encodable {
+        package var cluster = ""
+        package var shards = 0
+        package var entries = 0
+    }
+
+    private let name: String
+    package private(set) var summary = Summary()
+    private var directory = DirectoryState()
+    private var shard: ShardImporter?
+    private var done: Set<String> = []
+
+    package init(name: String) { self.name = name }
+
+    /// - Parameter folder: must not exist.
+    package mutating func write(_ lines: inout LineSource, to folder: String, progress: (Int64) -> Void) throws {
+        let kinds = try header(&lines)
+        try NewCluster.make(in: folder) { file, cluster in
+            summary.cluster = cluster.description
+            do {
+                directory = try NewCluster.write(to: file, cluster, kinds: kinds)
+            } catch let refusal as DirectoryRefusal {
+                throw invalid(lines, refusal.message)
+            }
+            try body(&lines, file, progress)
+        }
+    }
+
+    private mutating func body(_ lines: inout LineSource, _ file: JournalFile, _ progress: (Int64) -> Void) throws {
+        while true {
+            guard let line = try lines.next() else {
+                throw OperationFailure.corrupt(
+                    "\(name) is cut short: it ends at line \(lines.number) without an end marker. Nothing was made.")
+            }
+            if lines.number % 4_096 == 0 { progress(lines.bytesRead) }
+            if let end = try? JSON.decode(ExportLine.End.self, from: line) { return try finish(end, &lines, file) }
+            do {
+                let body: ExportLine.Body
+                do throws(JSONError) { body = try JSON.decode(ExportLine.Body.self, from: line) } catch {
+                    throw InvalidLine("\(error)")
+                }
+                if shard?.shard.name != body.shard { try open(body.shard, file) }
+                try shard?.take(body, file)
+                if body.type != "checkpoint" { summary.entries += 1 }
+            } catch let reason as InvalidLine {
+                throw invalid(lines, reason.reason)
+            }
+        }
+    }
+
+    private func invalid(_ lines: LineSource, _ reason: String) -> OperationFailure {
+        OperationFailure.corrupt("line \(lines.number) of \(name) cannot be used: \(reason). Nothing was made.")
+    }
+
+    private func header(_ lines: inout LineSource) throws -> [KindRecord] {
+        guard let line = try lines.next() else {
+            throw OperationFailure.corrupt(
+                "\(name) is empty: `holdfast journal export` makes an export. Nothing was made.")
+        }
+        guard let value = try? JSONValue.parse(line), value["holdfast"]?.string == "export" else {
+            throw invalid(lines, "it is not the header of an export")
+        }
+        if let format = value["format"]?.integer, format > ExportLine.newestFormat {
+            throw OperationFailure.newerVersion(name, "format \(format)", supported: ExportLine.newestFormat)
+        }
+        do throws(JSONError) {
+            var first: UInt32 = 1
+            return try JSON.decode(ExportLine.Header.self, from: line).kinds.map { kind in
+                defer { first &+= UInt32(clamping: kind.shards) }
+                return KindRecord(
+                    name: kind.name, shards: kind.shards, replication: kind.replication, firstGroup: GroupID(first))
+            }
+        } catch {
+            throw invalid(lines, "\(error)")
+        }
+    }
+
+    private mutating func open(_ name: String, _ file: JournalFile) throws {
+        try shard?.write(file)
+        guard let record = directory.shards.first(where: { $0.name == name }),
+            let kind = directory.kinds.first(where: { $0.name == record.kind })
+        else { throw InvalidLine("the first line names no shard “\(name)”") }
+        guard done.insert(name).inserted else { throw InvalidLine("the lines of \(name) are not consecutive") }
+        shard = ShardImporter(record, of: kind)
+        summary.shards += 1
+    }
+
+    private mutating func finish(_ end: ExportLine.End, _ lines: inout LineSource, _ file: JournalFile) throws {
+        guard end.lines == lines.number - 1 else {
+            throw invalid(
+                lines, "it counts \(end.lines) lines, but there are \(lines.number - 1): the file is incomplete")
+        }
+        let digest = lines.digestBefore.paddedHex
+        guard end.digest == nil || end.digest == digest else {
+            throw invalid(
+                lines,
+                "its digest is \(end.digest!), but the lines have \(digest): the file is damaged. If you have "
+                    + "edited it, remove “digest”")
+        }
+        try shard?.write(file)
+        for record in directory.shards where !done.contains(record.name) {
+            var batch = WriteBatch()
+            batch.createGroup(record.newGroup)
+            try file.write(batch)
+        }
+        while let more = try lines.next() {
+            guard more.isEmpty else { throw invalid(lines, "there is text after the end marker") }
+        }
+    }
+}
+
+/// Checks and writes the lines of one shard.
+private struct ShardImporter {
+    let shard: ShardRecord
+    private let kind: KindRecord
+    private var log = NewLog()
+    private var term = Term.zero
+    private var batch = WriteBatch()
+    /// The next revision of each entity seen. Unknown entities may have any if there is a checkpoint.
+    private var revisions: [[UInt8]: UInt64] = [:]
+    private var hasCheckpoint = false
+
+    init(_ shard: ShardRecord, of kind: KindRecord) {
+        self.shard = shard
+        self.kind = kind
+        batch.createGroup(shard.newGroup)
+    }
+
+    mutating func take(_ body: ExportLine.Body, _ file: JournalFile) throws {
+        guard body.term >= term.rawValue, body.term <= UInt64(Int64.max) else {
+            throw InvalidLine("term \(body.term) comes after term \(term)")
+        }
+        term = Term(body.term)
+        if body.type == "checkpoint" { return try begin(body) }
+        guard body.index == log.next.rawValue else {
+            throw InvalidLine("entry \(body.index) of \(body.shard) comes where \(log.next) should be")
+        }
+        let (type, payload) = try entry(body)
+        batch.append(shard.group, [log.append(term: Term(body.term), type, payload)])
+        if batch.payloadBytes >= JournalFile.copyBatchBytes { try write(file) }
+    }
+
+    private mutating func entry(_ body: ExportLine.Body) throws -> (EntryType, [UInt8]) {
+        switch body.type {
+        case "empty": return (.empty, [])
+        case "configuration": return (.configuration, [])
+        case "opaque":
+            guard let data = body.data.flatMap({ Data(base64Encoded: $0) }) else {
+                throw InvalidLine("an opaque entry needs data in base64")
+            }
+            return (.record, Array(data))
+        case "record":
+            let record = try body.record()
+            // It concerns the shard, not an entity.
+            if record.entity.isEmpty { return (.record, record.encoded()) }
+            guard kind.shard(of: record.entity) == shard.number else {
+                throw InvalidLine("the entity “\(body.entity ?? "")” does not belong to \(body.shard)")
+            }
+            let count = (try? JSON.decode([JSONText].self, from: record.events).count) ?? 0
+            let expected = revisions[record.entity] ?? (hasCheckpoint ? record.firstRevision : 1)
+            guard count == 0 || record.firstRevision == expected else {
+                throw InvalidLine(
+                    "revision \(record.firstRevision) of “\(body.entity ?? "")” comes where \(expected) should be")
+            }
+            let (next, overflow) = record.firstRevision.addingReportingOverflow(UInt64(count))
+            guard !overflow else { throw InvalidLine("revision \(record.firstRevision) is out of range") }
+            if count > 0 { revisions[record.entity] = next }
+            return (.record, record.encoded())
+        default: throw InvalidLine("there is no type “\(body.type)”")
+        }
+    }
+
+    private mutating func begin(_ body: ExportLine.Body) throws {
+        guard log.next == LogIndex(1), body.index > 0, body.index < UInt64(Int64.max) else {
+            throw InvalidLine("a checkpoint must come before all entries of its shard")
+        }
+        guard let data = body.data.flatMap({ Data(base64Encoded: $0) }),
+            var state = try? ShardCheckpoint(encoded: Array(data)),
+            state.index.rawValue == body.index
+        else { throw InvalidLine("the checkpoint of \(body.shard) cannot be read") }
+        // The earlier entries are gone, so the chain begins here.
+        state.checksum = 0
+        let point = SnapshotPoint(
+            index: LogIndex(body.index), term: Term(body.term), checksum: 0, configuration: NewCluster.alone)
+        let moved = log.begin(after: WholeCheckpoint(point: point, state: state))
+        hasCheckpoint = true
+        batch.hardState(shard.group, term: point.term, vote: nil)
+        batch.installSnapshot(shard.group, at: moved.point, moved.state)
+    }
+
+    mutating func write(_ file: JournalFile) throws {
+        guard !batch.isEmpty else { return }
+        let (group, last) = (shard.group, log.next.previous)
+        batch.hardState(group, term: term, vote: nil)
+        if last > .zero { batch.commit(group, last) }
+        try file.write(batch)
+        batch.removeAll()
+    }
+}
+
+/// Reads lines from a file or standard input, and computes their digest.
+///
+/// Ignores what editors, git and Windows add: a carriage return at the end of a line, and a byte order mark at the
+/// start.
+package struct LineSource {
+    private var file: Int32
+    private let name: String
+    private var buffer: [UInt8] = []
+    private var start = 0
+    private var isAtEnd = false
+    /// The number of the last line; the first is 1.
+    package private(set) var number = 0
+    /// XXH64 over all lines before the last one, each with a line feed at its end.
+    private(set) var digestBefore: UInt64 = 0
+    private var digest: UInt64 = 0
+    private(set) var bytesRead: Int64 = 0
+
+    /// A line may hold a checkpoint, but must fit in memory.
+    private static let lineBytesMax = 1 << 30
+    private static let chunkBytes = 1 << 20
+    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+
+    package init(path: String?) throws(OperationFailure) {
+        name = path ?? "standard input"
+        file = STDIN_FILENO
+        guard let path else { return }
+        file = open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { throw OperationFailure.noSuchThing("\(path) cannot be read: \(errorText())") }
+    }
+
+    package func end() { if file != STDIN_FILENO { close(file) } }
+
+    /// Nil at the end. The last line may lack its line end.
+    package mutating func next() throws(OperationFailure) -> [UInt8]? {
+        var searched = start
+        while true {
+            if let end = buffer[searched...].firstIndex(of: UInt8(ascii: "\n")) {
+                defer { start = end + 1 }
+                return take(buffer[start..<end], isWhole: true)
+            }
+            guard !isAtEnd, buffer.count - start <= Self.lineBytesMax else {
+                guard start < buffer.count else { return nil }
+                defer { start = buffer.count }
+                return take(buffer[start...], isWhole: false)
+            }
+            buffer.removeSubrange(..<start)
+            start = 0
+            searched = buffer.count
+            try fill()
+        }
+    }
+
+    private mutating func take(_ found: ArraySlice<UInt8>, isWhole: Bool) -> [UInt8] {
+        bytesRead += Int64(found.count) + 1
+        var found = found
+        if isWhole, found.last == UInt8(ascii: "\r") { found.removeLast() }
+        if number == 0, found.starts(with: Self.byteOrderMark) { found.removeFirst(Self.byteOrderMark.count) }
+        let line = Array(found)
+        number += 1
+        digestBefore = digest
+        digest = Checksum.xxh64(isWhole ? line + [UInt8(ascii: "\n")] : line, seed: digest)
+        return line
+    }
+
+    private mutating func fill() throws(OperationFailure) {
+        var chunk = [UInt8](repeating: 0, count: Self.chunkBytes)
+        var count = 0
+        repeat { count = read(file, &chunk, chunk.count) } while count < 0 && errno == EINTR
+        guard count >= 0 else { throw OperationFailure(.journal, "failed", "\(name) cannot be read: \(errorText())") }
+        if count == 0 { isAtEnd = true }
+        buffer += chunk[..<count]
+    }
+}

@@ -1,0 +1,261 @@
+import ArgumentParser
+import Foundation
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastJournal
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProcesses
+import HoldfastProtocol
+
+struct ClusterBackup: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Copy all shards of a running cluster, as of one moment, and verify the copy.",
+        discussion: """
+            Commands pause for a few milliseconds. The backup has every command answered before that moment, and none \
+            sent after it. The entries are copied while the cluster runs, from followers if possible.
+
+            The folder contains manifest.json and shards.db, a journal that `holdfast journal` and sqlite3 can read. \
+            `holdfast journal restore` creates a new cluster from it.
+            """)
+
+    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
+    var to: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let manifest = try await Self.make(to, from: cluster, isQuiet: output.json)
+        guard !output.json else { return StandardOutput.json(Taken(manifest)) }
+        let entries = manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }
+        StandardOutput.line(
+            "\(to): \(manifest.shards.count) shards of cluster \(manifest.cluster) with \(entries) entries, "
+                + "verified; commands paused for \(manifest.heldMilliseconds) ms")
+        StandardOutput.line("Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
+    }
+
+    static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool) async throws -> BackupManifest {
+        let folder = try NewFolder(path, for: "backup")
+        defer { folder.discard() }
+        let copying = ProgressBar("copying", .count("entries"), isQuiet: isQuiet)
+        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: isQuiet)
+        defer { verifying.end() }
+        do {
+            let manifest = try await cluster.withCluster {
+                try await Backups.copy(
+                    $0, into: folder.draft, within: cluster.limit,
+                    // Not earlier, as callers wait for this process while shards are paused.
+                    released: ProcessPriority.lower, copying: copying.show, verifying: verifying.show)
+            }
+            try folder.moveIntoPlace()
+            return manifest
+        } catch {
+            throw folder.explaining(error)
+        }
+    }
+
+    /// The manifest for the command's output; the file has keys of its own.
+    private struct Taken: Encodable {
+        var cluster: String
+        var takenAt: String
+        var heldMilliseconds: Int64
+        var file: String
+        var fileBytes: Int
+        var shards: [BackupManifest.Shard]
+
+        init(_ manifest: BackupManifest) {
+            cluster = manifest.cluster
+            takenAt = manifest.takenAt
+            heldMilliseconds = manifest.heldMilliseconds
+            file = manifest.file
+            fileBytes = manifest.fileBytes
+            shards = manifest.shards
+        }
+    }
+}
+
+struct JournalBackup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Copy the journal, as of one moment, into one file, and verify the copy.",
+        discussion: "The node may run meanwhile. `holdfast journal restore` creates a new cluster from the copy.")
+
+    @Option(help: ArgumentHelp("The file to create; it must not exist.", valueName: "file"), completion: .file())
+    var to: String
+
+    @OptionGroup var journal: JournalOption
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        let reader = try JournalReader(directory: journal.data)
+        defer { reader.close() }
+        let copying = ProgressBar("copying", .bytes, isQuiet: output.json)
+        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
+        defer { verifying.end() }
+        let total = try reader.rowCountMax()
+        // Keeps a link, and creates the file that it points to.
+        let target = try DurableFile.resolved(to)
+        let draft = target + "." + Drafts.name(for: "backup")
+        let drafts = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
+        drafts.forEach(Drafts.add)
+        defer { drafts.forEach(Drafts.remove) }
+        let found = try reader.backup(
+            to: target, draft: draft,
+            progress: { copied, pages in copying.show(Int64(copied) << 12, of: Int64(pages) << 12) },
+            copied: {
+                copying.end()
+                ProcessPriority.lower()
+            },
+            verifying: { verifying.show($0, of: total) })
+        output.show(VerificationReport(found, path: to), text: "\(to): \(found.text), verified")
+    }
+}
+
+struct JournalRestore: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Create a node's folder from the backup of a node or of a cluster.",
+        discussion: """
+            The node that starts on the folder forms a new cluster with a new UUID, unrelated to the old nodes. Other \
+            nodes join it with empty folders.
+
+            Revisions, times and request ids are preserved. With --until, each shard is restored up to its last entry \
+            recorded by that time, according to its owners' clocks. The command first prints how much is left out.
+            """)
+
+    @Option(
+        help: ArgumentHelp("The backup of a node or a cluster, or a stopped node's journal.db.", valueName: "path"),
+        completion: .file())
+    var from: String
+
+    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
+    var data: String
+
+    @Option(help: ArgumentHelp("Refuse a backup of any other cluster than this one.", valueName: "uuid"))
+    var cluster: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Leave out what was recorded later: 2026-03-01T12:00:00Z, or 10m for ten minutes ago (s, m, h, d).",
+            valueName: "time"),
+        transform: { try PastMoment($0, now: Date()).time })
+    var until: WallTime?
+
+    @Option(
+        help: ArgumentHelp("Erase the entities in this list from `cluster erasures`.", valueName: "file"),
+        completion: .file())
+    var erasures: String?
+
+    @Flag(help: "Restore even if the backup lacks shards, which then start empty.")
+    var partial = false
+
+    @Flag(help: "Check the backup and show what would be restored, without creating the folder.")
+    var dryRun = false
+
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        try NewFolder(data, for: "restore").fill(restore)
+    }
+
+    private func restore(to folder: NewFolder) throws {
+        let source = try BackupSource(from)
+        let reader = source.reader
+        defer { reader.close() }
+        if let cluster, let found = try reader.identity().cluster?.description,
+            found.lowercased() != cluster.lowercased()
+        {
+            throw CommandFailure(
+                .refused, "other-cluster", "\(from) belongs to cluster \(found), not to \(cluster). Nothing was made.")
+        }
+        _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
+        var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list))
+        guard partial || restoration.missing.isEmpty else {
+            let list = restoration.missing.prefix(8).joined(separator: ", ")
+            throw CommandFailure(
+                .refused, "shards-missing",
+                "the backup lacks \(restoration.missing.count) shards that had no replica on its node: "
+                    + "\(list)\(restoration.missing.count > 8 ? " …" : ""). Restore the backup of a node that held "
+                    + "them all, or give --partial and start those shards empty.")
+        }
+        if dryRun { return show(restoration.summary) }
+        // Printed before anything is removed, so that the user can still stop the command.
+        if !output.json { leftOut(restoration.summary).forEach(StandardError.line) }
+        let total = try reader.rowCountMax()
+        try output.withProgress("restoring") { bar in
+            try restoration.write(to: folder.draft) { bar.show($0, of: total) }
+        }
+        try folder.moveIntoPlace()
+        show(restoration.summary)
+    }
+
+    private static func list(of path: String) throws -> ErasureList {
+        do {
+            return try JSON.decode(ErasureList.self, from: try WholeFile.read(path, bytesMax: JSON.bytesMax))
+        } catch let error as JSONError {
+            throw CommandFailure.usage("\(path) is not a list from `cluster erasures`: \(error). Nothing was made.")
+        } catch WholeFile.ReadError.unreadable(let number) {
+            throw CommandFailure.noSuchThing("\(path) cannot be read: \(errorText(number)). Nothing was made.")
+        } catch {
+            throw CommandFailure.usage("\(path) is too long for a list of erasures. Nothing was made.")
+        }
+    }
+
+    private func leftOut(_ summary: Restoration.Summary) -> [String] {
+        guard let count = summary.leftOut else { return [] }
+        var lines = ["Nothing is left out: all records are of that time or earlier."]
+        if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
+            lines = [
+                "Left out: \(count) records of \(summary.leftOutShards ?? 0) shards, recorded from \(from) to \(to)."
+            ]
+        }
+        if let ahead = summary.clockAhead, ahead > 0 {
+            lines.append(
+                "\(ahead) records with a later time are restored, as records with an earlier time follow them: "
+                    + "a node's clock was ahead. `\(Program.current.name) journal events` shows the times.")
+        }
+        return lines
+    }
+
+    private func show(_ summary: Restoration.Summary) {
+        guard !output.json else { return StandardOutput.json(summary) }
+        if dryRun {
+            StandardOutput.line("\(from) can be restored: \(summary.shards) shards. Nothing was made.")
+            for line in leftOut(summary) { StandardOutput.line(line) }
+        } else {
+            StandardOutput.line(
+                "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)")
+        }
+        if let count = summary.erased {
+            StandardOutput.line(
+                "\(counted(count, "entity was", "entities were")) erased since the backup, and "
+                    + "\(count == 1 ? "is" : "are") not restored")
+        }
+        for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
+        if !dryRun { StandardOutput.line("Start it with: \(Program.current.name) node --data \(data)") }
+    }
+}
+
+/// Lowers this process's priority, above all for the node whose journal it reads.
+enum ProcessPriority {
+    /// From now on other processes come first. On a busy machine this one still gets about a tenth of their time.
+    ///
+    /// On Linux each thread has its own priority. The idle class (SCHED_IDLE) would disturb less, but never end on a
+    /// machine that is always busy. Do not use it while holding something that a node waits for.
+    static func lower() {
+        #if os(Linux)
+            // Threads started from these inherit the priority.
+            let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/task")) ?? []
+            for thread in threads.compactMap(id_t.init) {
+                setpriority(__priority_which_t(PRIO_PROCESS.rawValue), thread, niceness)
+            }
+        #else
+            setpriority(PRIO_PROCESS, 0, niceness)
+        #endif
+    }
+
+    private static let niceness: Int32 = 10
+}

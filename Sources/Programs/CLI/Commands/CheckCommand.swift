@@ -1,0 +1,139 @@
+import ArgumentParser
+import Foundation
+import HoldfastJournal
+import HoldfastNode
+import HoldfastOperations
+
+struct CheckCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check",
+        abstract: "Check before a rollout that this program can read all existing data.",
+        discussion: """
+            Run the new program's `check` on a node's folder, a backup, or a cluster (of which it takes a temporary \
+            backup). It reads every event and rebuilds every state.
+
+            Exits with 0 if all data is readable and states only change in kinds with a raised version, with 1 \
+            otherwise, and with 74 if the file is damaged.
+            """)
+
+    @OptionGroup var source: SourceOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        if let data = source.data { return try check(try JournalReader(directory: data)) }
+        if let from = source.from { return try check(try BackupSource(from).reader) }
+        let path = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-check-\(UUID().uuidString)")
+            .path
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        _ = try await ClusterBackup.make(path, from: source.cluster, isQuiet: output.json)
+        try check(try BackupSource(path).reader)
+    }
+
+    private func check(_ reader: JournalReader) throws {
+        defer { reader.close() }
+        let found = try output.verify(reader)
+        let isHarmful = found.reviews.contains { $0.isHarmful }
+        // A state that differs only because the code has changed is not damaged; it is reported below.
+        let damage = found.problems.filter { problem in
+            !found.reviews.contains { $0.undeclaredExample.map(problem.contains) ?? false }
+        }
+        if output.json {
+            StandardOutput.json(
+                CheckReport(
+                    sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), problems: damage))
+        } else {
+            for review in found.reviews { for line in review.lines { StandardOutput.line(line) } }
+            for problem in damage { StandardOutput.line(problem) }
+        }
+        guard damage.isEmpty else {
+            throw CommandFailure.corrupt("\(reader.path) is damaged; `holdfast journal verify` says what to do.")
+        }
+        guard isHarmful else { return }
+        throw CommandFailure(
+            .findings, "not-ready", "this program is not compatible with this data: do not roll it out.")
+    }
+}
+
+private struct CheckReport: Encodable {
+    var sound: Bool
+    var kinds: [KindFindings]
+    var problems: [String]
+}
+
+/// The output of `check --json` for a kind.
+private struct KindFindings: Encodable {
+    var kind: String
+    var version: UInt32
+    var newest: UInt32
+    var entities: Int64
+    var remade: Int64
+    var differing: Int64
+    var undeclared: Int64
+    var stranded: Int64
+    var misled: Int64
+    var unreadable: [Event]
+    var examples: [String]
+
+    struct Event: Encodable {
+        var type: String
+        var count: Int64
+        var entity: String
+        var revision: UInt64
+        var reason: String
+    }
+
+    init(_ review: KindReview) {
+        (kind, version, newest, entities) = (review.kind, review.version, review.newest, review.entities)
+        (remade, differing, undeclared, stranded, misled) = (
+            review.remade, review.differing, review.undeclared, review.stranded, review.misled
+        )
+        unreadable = review.unreadable.map {
+            Event(type: $0.name, count: $0.count, entity: $0.entity, revision: $0.revision, reason: $0.reason)
+        }
+        examples = [review.undeclaredExample, review.misledExample, review.difference].compactMap { $0 }
+    }
+}
+
+extension KindReview {
+    /// What would happen, the worst first.
+    fileprivate var lines: [String] {
+        var lines: [String] = []
+        func report(_ text: String) { lines.append("\(kind): \(Printable.text(text))") }
+        if newest > version {
+            report(
+                "version \(newest) has written events here, but this program has version \(version): it would "
+                    + "serve nothing. Roll out version \(newest) or a newer one")
+        }
+        for event in unreadable {
+            report(
+                "\(event.count) events “\(event.name)” cannot be read, the first at revision \(event.revision) "
+                    + "of \(event.entity): \(event.reason). Their entities would be in quarantine. Convert them in "
+                    + "`upcasts`")
+        }
+        if undeclared > 0 {
+            report(
+                "\(undeclared) states would change, but the version is still \(version): raise it. "
+                    + "\(undeclaredExample ?? "")")
+        }
+        if stranded > 0 {
+            report(
+                "\(stranded) states of earlier versions cannot be rebuilt, as their events are trimmed: the "
+                    + "kind needs `upgrade` for them")
+        }
+        if misled > 0 {
+            report(
+                "\(misled) states from `upgrade` differ from those rebuilt from their events. \(misledExample ?? "")")
+        }
+        if differing > 0 {
+            report("\(differing) states will change, as version \(version) is new: \(difference ?? "")")
+        }
+        if remade > 0 { report("\(remade) of \(entities) states are rebuilt from their events at first use") }
+        // States are written with a shard's first checkpoint.
+        if lines.isEmpty {
+            report(
+                "every event can be read, and "
+                    + (entities == 0 ? "no states are stored yet" : "\(entities) stored states stay as they are"))
+        }
+        return lines
+    }
+}

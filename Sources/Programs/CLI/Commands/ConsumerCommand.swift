@@ -1,0 +1,93 @@
+import ArgumentParser
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastNode
+
+struct ConsumerCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "consumer",
+        abstract: "Manage consumers: readers of events whose positions the cluster stores.",
+        discussion: """
+            A consumer is created by its first reader: events follow KIND --consumer NAME, or changes(as:) in Swift.
+            """,
+        subcommands: [ConsumerList.self, ConsumerReset.self, ConsumerDelete.self])
+}
+
+struct ConsumerList: AsyncParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List the consumers with their kind, lag in log entries, and reader.")
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let consumers = try await cluster.withCluster {
+            try await $0.consumers(timeout: cluster.limit).list().map { ConsumerDocument($0) }
+        }
+        guard !output.json else { return consumers.forEach { StandardOutput.json($0) } }
+        guard !consumers.isEmpty else { return }
+        var table = TextTable(
+            ("NAME", .left), ("KIND", .left), ("BEHIND", .right), ("ACKNOWLEDGED", .left), ("READER", .left))
+        for consumer in consumers {
+            table.add(
+                consumer.name, consumer.kind, consumer.behind.map(String.init) ?? "of another history",
+                consumer.acknowledgedAt ?? "never",
+                consumer.reader ?? "-")
+        }
+        table.print()
+    }
+}
+
+struct ConsumerReset: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reset",
+        abstract: "Move a consumer to another position in its feed.",
+        discussion: "A running reader stops with an error. Start it again.")
+
+    @Argument(help: "The consumer's name.")
+    var name: String
+
+    @Option(help: ArgumentHelp("A position from events follow --json, or oldest, or now.", valueName: "position"))
+    var to: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let start = try FeedStart(argument: to)
+        let position = try await cluster.withCluster {
+            try await $0.consumers(timeout: cluster.limit).reset(name, to: start)
+        }
+        if output.json { StandardOutput.json(["name": name, "position": position.map { "\($0)" }]) }
+    }
+}
+
+struct ConsumerDelete: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "delete",
+        abstract: "Delete a consumer and its position.",
+        discussion: "The next reader with this name creates a new consumer.")
+
+    @Argument(help: "The consumer's name.")
+    var name: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        try await cluster.withCluster { try await $0.consumers(timeout: cluster.limit).delete(name) }
+        if output.json { StandardOutput.json(["name": name]) }
+    }
+}
+
+extension FeedStart {
+    /// `oldest`, `now` or a position.
+    init(argument: String) throws {
+        switch argument {
+        case "oldest": self = .oldest
+        case "now": self = .now
+        default: self = .after(try FeedPosition(argument))
+        }
+    }
+}

@@ -1,0 +1,430 @@
+public import ArgumentParser
+public import HoldfastEntities
+import HoldfastGateway
+import HoldfastJSON
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+
+struct EntityGroup: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "entity",
+        abstract: "Send commands and queries to entities; read, list and erase them.",
+        subcommands: [
+            EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityTimers.self, EntityRemake.self,
+            EntityErase.self,
+        ])
+}
+
+struct EntitySend: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "send",
+        abstract: "Send an entity a command and print its reply.",
+        discussion: """
+            For example: entity send counter alice increment '{"by": 10}'
+
+            A command that is repeated with the same --request-id takes effect once, and prints its first reply. Ids \
+            are remembered for at least ten minutes, and as long as they are among the last 100,000 of their shard.
+            """)
+
+    @OptionGroup var entity: EntityArguments
+
+    @Argument(help: ArgumentHelp("The command's name.", valueName: "command"))
+    var name: String
+
+    @Argument(help: ArgumentHelp("The command as JSON.", valueName: "json"))
+    var payload = "{}"
+
+    @Option(help: ArgumentHelp("An id of 1 to 255 bytes for safe retries. Default: a random one.", valueName: "id"))
+    var requestID: String?
+
+    @OptionGroup var expectation: Expectation
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        // Made once, before the first attempt, so that every retry is the same command.
+        let request = requestID ?? UniqueID.random().description
+        let receipt = try await cluster.withCluster { cluster in
+            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit)
+                .send(name, payload, requestID: request, ifRevision: expectation.revision)
+        }
+        output.show(
+            Sent(
+                kind: entity.kind, entity: entity.id, reply: JSONText(checked: receipt.reply), requestID: request,
+                receipt: ReceiptLine(receipt)), text: String(decoding: receipt.reply, as: UTF8.self))
+    }
+
+    private struct Sent: Encodable {
+        var kind: String
+        var entity: String
+        var reply: JSONText
+        var requestID: String
+        var receipt: ReceiptLine
+    }
+}
+
+struct EntityAsk: AsyncParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "ask",
+        abstract: "Send an entity a query and print its reply.",
+        discussion: "For example: entity ask counter alice balance. A query changes nothing and is never recorded.")
+
+    @OptionGroup var entity: EntityArguments
+
+    @Argument(help: ArgumentHelp("The query's name.", valueName: "query"))
+    var name: String
+
+    @Argument(help: ArgumentHelp("The query as JSON.", valueName: "json"))
+    var payload = "{}"
+
+    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
+    var consistency = ReadConsistency.linearizable
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let (reply, revision) = try await cluster.withCluster { cluster in
+            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit).ask(
+                name, payload, consistency)
+        }
+        output.show(
+            Asked(kind: entity.kind, entity: entity.id, reply: JSONText(checked: reply), revision: revision),
+            text: String(decoding: reply, as: UTF8.self))
+    }
+
+    private struct Asked: Encodable {
+        var kind: String
+        var entity: String
+        var reply: JSONText
+        var revision: UInt64
+    }
+}
+
+struct EntityGet: AsyncParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "get",
+        abstract: "Print an entity's state.",
+        discussion: "An entity without events has its initial state, at revision 0.")
+
+    @OptionGroup var entity: EntityArguments
+
+    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
+    var consistency = ReadConsistency.linearizable
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let (state, revision) = try await cluster.withCluster { cluster in
+            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit).state(consistency)
+        }
+        output.show(
+            Shown(kind: entity.kind, entity: entity.id, state: JSONText(checked: state), revision: revision),
+            text: String(decoding: state, as: UTF8.self))
+    }
+
+    private struct Shown: Encodable {
+        var kind: String
+        var entity: String
+        var state: JSONText
+        var revision: UInt64
+    }
+}
+
+struct EntityListing: AsyncParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List the entities of a kind that have events.",
+        discussion: """
+            Prints id, revision and state, separated by tabs. The list is read shard by shard, not as of one moment, \
+            and ordered by the ids' bytes within a shard. For example:
+              entity list account --where "state->>'balance' < 10"
+            """)
+
+    @Argument(help: "The entities' kind, as in counter.")
+    var kind: String
+
+    @Option(help: ArgumentHelp("Only ids that begin with this.", valueName: "text"))
+    var prefix = ""
+
+    @Option(
+        name: .customLong("where"),
+        help: ArgumentHelp("Only if this SQLite expression over id, revision and state holds.", valueName: "expression")
+    )
+    var condition = ""
+
+    @Option(
+        help: ArgumentHelp("The most entities to list. Default: all.", valueName: "n"), transform: WholeNumber.option)
+    var limit: Int?
+
+    @Option(help: ArgumentHelp("Continue from the cursor that a list with --limit printed.", valueName: "cursor"))
+    var after: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    /// Entities in one request.
+    private static let pageLimit = 1_024
+
+    func validate() throws {
+        guard limit ?? 1 >= 1 else { throw ValidationError("--limit is \(limit!); it must be at least 1.") }
+    }
+
+    func run() async throws {
+        let next = try await cluster.withCluster { cluster in
+            let timeout = self.cluster.limit
+            let questions = try await cluster.questions(about: kind, timeout: timeout)
+            var wish = ListWish(prefix: prefix, condition: condition, after: after)
+            var left = limit ?? .max
+            while true {
+                let page = try await questions.list(wish, limit: min(left, Self.pageLimit))
+                for entity in page.entities { show(entity) }
+                left -= page.entities.count
+                wish.after = page.next
+                guard page.next != nil, left > 0 else { return page.next }
+            }
+        }
+        guard limit != nil else { return }
+        if output.json {
+            StandardOutput.json(Next(next: next))
+        } else if let next, StandardError.isTerminal {
+            StandardError.line("There are more: --after \(next)")
+        }
+    }
+
+    private func show(_ entity: ListedEntity) {
+        guard !output.json else { return StandardOutput.json(entity) }
+        let state = entity.state?.description ?? "null"
+        StandardOutput.line("\(Printable.text(entity.id))\t\(entity.revision)\t\(state)")
+    }
+
+    /// The last line of a list with a limit.
+    private struct Next: Encodable {
+        var next: String?
+
+        private enum CodingKeys: CodingKey { case next }
+
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            try container.encode(next, forKey: .next)
+        }
+    }
+}
+
+struct EntityTimers: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "timers",
+        abstract: "List an entity's timers, or cancel one.",
+        discussion: "Prints name, due time and command, separated by tabs.")
+
+    @OptionGroup var entity: EntityArguments
+
+    @Option(help: ArgumentHelp("Cancel the timer with this name.", valueName: "name"))
+    var cancel: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let timers = try await cluster.withCluster { cluster in
+            let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
+            let found = try await questions.timers(of: entity.id, cancelling: cancel)
+            return cancel == nil ? found.map { WorkDocument($0.shard, $0.work) } : []
+        }
+        for timer in timers {
+            let cells = [timer.name, timer.due, timer.command].map { Printable.text($0 ?? "") }
+            output.show(timer, text: cells.joined(separator: "\t"))
+        }
+    }
+}
+
+struct EntityRemake: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remake",
+        abstract: "Rebuild the states of a kind, or of one entity, from their events.",
+        discussion: """
+            Runs on every node. Use it when states are wrong but their events are right; it also ends a quarantine \
+            that a state has caused. Events are not changed. An entity whose events are trimmed keeps its state.
+            """)
+
+    @Argument(help: "The entity's kind, as in counter.")
+    var kind: String
+
+    @Argument(help: ArgumentHelp("The entity. Default: all of the kind.", valueName: "id"))
+    var id: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let document = try await cluster.withCluster {
+            RemakeDocument(kind, try await $0.remake(id, of: kind, timeout: cluster.limit))
+        }
+        guard !output.json else { return StandardOutput.json(document) }
+        let nodes = document.nodes.map { "\($0)" }.joined(separator: " ")
+        StandardOutput.line(
+            "\(counted(document.entities, "state", "states")) rebuilt on "
+                + "\(document.nodes.count == 1 ? "node" : "nodes") \(nodes)")
+        for pending in document.pending {
+            StandardOutput.line("node \(pending.node) \(Printable.text(pending.reason))")
+        }
+    }
+}
+
+struct EntityErase: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "erase",
+        abstract: "Erase an entity's state, events and id on all nodes.",
+        discussion: """
+            The entity returns to its initial state, but its revisions continue. Events of other entities that \
+            mention it, and older backups, are not changed. Nodes that are down erase it when they return; the output \
+            lists them.
+            """)
+
+    @OptionGroup var entity: EntityArguments
+
+    @Flag(help: "Confirm; this cannot be undone.")
+    var yes = false
+
+    @Flag(help: "Wait until every node has erased it.")
+    var wait = false
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard yes else {
+            throw ValidationError("erasing cannot be undone; add --yes to erase \(entity.kind)/\(entity.id).")
+        }
+    }
+
+    func run() async throws {
+        let document = try await cluster.withCluster { cluster in
+            let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
+            return try await ErasureDocument(
+                erasing: entity.id, by: questions, patience: wait ? self.cluster.longLimit : .seconds(2))
+        }
+        if output.json {
+            StandardOutput.json(document)
+        } else {
+            let receipt = document.receipt
+            let nodes = document.clean.map { "\($0)" }.joined(separator: " ")
+            StandardOutput.line(
+                "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
+                    + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)"))
+            for pending in document.pending { StandardOutput.line("node \(pending.node): \(pending.reason)") }
+        }
+        guard !wait || document.pending.isEmpty else {
+            throw CommandFailure(
+                .unavailable, "timed-out",
+                "the entity is erased, but some journals still contain it until their nodes return.")
+        }
+    }
+}
+
+/// Selects an entity.
+struct EntityArguments: ParsableArguments {
+    @Argument(help: "The entity's kind, as in counter.")
+    var kind: String
+
+    @Argument(help: ArgumentHelp("The entity: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    var id: String
+}
+
+/// The revision that a command expects.
+struct Expectation: ParsableArguments {
+    @Option(
+        name: .customLong("if-revision"),
+        help: ArgumentHelp(
+            "Refuse the command (exit code 65) unless the entity is at this revision.",
+            valueName: "revision"),
+        transform: WholeNumber.option)
+    var revision: UInt64?
+}
+
+extension ReadConsistency: ExpressibleByArgument {}
+
+/// An entity of any kind, used with JSON.
+struct RawEntity {
+    private let cluster: Cluster
+    private let kind: String
+    private let id: [UInt8]
+    private let timeout: Duration
+
+    init(_ cluster: Cluster, _ kind: String, _ id: String, timeout: Duration) throws(Failure) {
+        self.cluster = cluster
+        self.kind = kind
+        self.id = try EntityID(id).bytes
+        self.timeout = timeout
+    }
+
+    /// - Parameters:
+    ///   - payload: the command as JSON.
+    ///   - requestID: the same for every retry.
+    ///   - revision: nothing happens if the entity is at another one.
+    func send(_ name: String, _ payload: String, requestID: String, ifRevision revision: UInt64? = nil)
+        async throws(CommandFailure) -> Receipt<[UInt8]>
+    {
+        let request: RequestID
+        do throws(Failure) { request = try RequestID(key: requestID) } catch {
+            throw CommandFailure(error, requestID: requestID)
+        }
+        let command = EntityCommand(
+            kind: kind, entity: id, name: name, payload: Array(payload.utf8), request: request,
+            expectedRevision: revision)
+        let response = await cluster.perform(.command(command), timeout: timeout)
+        switch CommandResponse(response, kind: kind) {
+        case .replied(let receipt): return receipt
+        case .refused(_, let message): throw CommandFailure(.refused, "refused", message, requestID: requestID)
+        case .notCommitted(let failure): throw CommandFailure(failure, requestID: requestID)
+        case .outcomeUnknown(let failure): throw CommandFailure(unknown: failure, requestID: requestID)
+        }
+    }
+
+    /// The state as JSON.
+    func state(_ consistency: ReadConsistency) async throws(CommandFailure) -> (json: [UInt8], revision: UInt64) {
+        try await read("", [], consistency)
+    }
+
+    /// A query's reply as JSON.
+    func ask(_ name: String, _ payload: String, _ consistency: ReadConsistency) async throws(CommandFailure) -> (
+        json: [UInt8], revision: UInt64
+    ) {
+        // An empty name asks for the state, and a payload with a question mark has the members of a URL.
+        guard !name.isEmpty, !payload.hasPrefix("?") else {
+            throw CommandFailure.usage("a query needs a name, optionally followed by JSON")
+        }
+        return try await read(name, Array(payload.utf8), consistency)
+    }
+
+    private func read(
+        _ name: String, _ payload: [UInt8], _ consistency: ReadConsistency
+    ) async throws(CommandFailure) -> (json: [UInt8], revision: UInt64) {
+        let query = EntityQuery(
+            kind: kind, entity: id, name: name, payload: payload, consistency: consistency)
+        switch await cluster.perform(.query(query), timeout: timeout) {
+        case .answered(let answered): return (answered.value, answered.revision)
+        case .failed(let failure): throw CommandFailure(failure.failure)
+        case .committed, .refused, .document:
+            throw CommandFailure(Failure(.unreadableReply, "the node sent an unexpected reply"))
+        }
+    }
+}
+
+/// A receipt for output.
+struct ReceiptLine: Encodable {
+    var shard: String
+    var index: UInt64
+    var term: UInt64
+    var revision: UInt64
+
+    init<Reply>(_ receipt: Receipt<Reply>) {
+        shard = receipt.shard.description
+        index = receipt.index.rawValue
+        term = receipt.term.rawValue
+        revision = receipt.revision
+    }
+}

@@ -1,0 +1,163 @@
+import ArgumentParser
+import Foundation
+import HoldfastGateway
+import HoldfastJournal
+import HoldfastOperations
+import HoldfastProcesses
+
+struct JournalExport: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "export",
+        abstract: "Export a journal or a backup as JSON lines.",
+        discussion: """
+            One entry a line, with its shard, index and time; `docs/reference/journal-format.md` describes the lines. \
+            A running node's export is as of one moment. `holdfast journal import` creates a new cluster from it.
+            """)
+
+    @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
+    var data: String?
+
+    @Option(help: ArgumentHelp("The backup of a node or a cluster.", valueName: "path"), completion: .file())
+    var from: String?
+
+    @Option(help: ArgumentHelp("The file to create. Default: standard output.", valueName: "file"), completion: .file())
+    var to: String?
+
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard (data == nil) != (from == nil) else { throw ValidationError("name one of --data DIR and --from BACKUP.") }
+    }
+
+    func run() throws {
+        let reader = try data.map { try JournalReader(directory: $0) } ?? BackupSource(from!).reader
+        defer { reader.close() }
+        let sink = try LineSink(path: to)
+        defer { sink.discard() }
+        let entries = try output.withProgress("exporting") {
+            try Exporter.write(reader, progress: $0.show, line: sink.write)
+        }
+        try sink.finish()
+        guard let to else { return }
+        output.show(
+            Exported(path: to, entries: entries, lines: sink.lines),
+            text: "\(to): \(entries) entries in \(sink.lines) lines")
+    }
+
+    private struct Exported: Encodable {
+        var path: String
+        var entries: Int
+        var lines: Int
+    }
+}
+
+struct JournalImport: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "import",
+        abstract: "Create a node's folder from an export.",
+        discussion: """
+            The node that starts on the folder forms a new cluster with a new UUID. If a line is invalid, its number \
+            is reported and nothing is created.
+            """)
+
+    @Option(help: ArgumentHelp("The export. Default: standard input.", valueName: "file"), completion: .file())
+    var from: String?
+
+    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
+    var data: String
+
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        var lines = try LineSource(path: from)
+        defer { lines.end() }
+        let size = from.flatMap { try? FileManager.default.attributesOfItem(atPath: $0)[.size] as? Int }
+        var importer = Importer(name: from ?? "standard input")
+        try NewFolder(data, for: "import").fill { folder in
+            try output.withProgress("importing", .bytes) { bar in
+                try importer.write(&lines, to: folder.draft) { bar.show($0, of: size.map(Int64.init)) }
+            }
+            try folder.moveIntoPlace()
+        }
+        let summary = importer.summary
+        output.show(
+            summary,
+            text: "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)",
+            "Start it with: \(Program.current.name) node --data \(data)")
+    }
+}
+
+/// The target of an export: standard output, or a file that gets its name when it is complete and durable.
+final class LineSink {
+    private let path: String?
+    /// The file's path, with links resolved; nil for standard output, a pipe or a device.
+    private let target: String?
+    private let draft: String
+    private var file: Int32
+    private var buffer: [UInt8] = []
+    private(set) var lines = 0
+
+    private static let bufferBytes = 256 << 10
+
+    /// - Throws: 74 if the file exists, or cannot be created.
+    init(path: String?) throws(CommandFailure) {
+        self.path = path
+        guard let path else {
+            (target, draft, file) = (nil, "", STDOUT_FILENO)
+            return
+        }
+        if FileKind.isStream(path) {
+            (target, draft, file) = (nil, "", open(path, O_WRONLY | O_CLOEXEC))
+            guard file >= 0 else { throw DurableFile.failed(path) }
+            return
+        }
+        let target = try DurableFile.resolved(path)
+        self.target = target
+        draft = target + "." + Drafts.name(for: "export")
+        guard !FileManager.default.fileExists(atPath: target) else {
+            throw CommandFailure.cannotWrite("\(path) already exists. Name another one.")
+        }
+        Drafts.add(draft)
+        file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard file >= 0 else {
+            let code = errno
+            Drafts.remove(draft)
+            throw DurableFile.failed(path, at: draft, code)
+        }
+    }
+
+    /// Writes a line, which includes its line end.
+    func write(_ line: [UInt8]) throws(CommandFailure) {
+        buffer += line
+        lines += 1
+        if buffer.count >= Self.bufferBytes { try drain() }
+    }
+
+    /// On return the file is durable and has its name.
+    func finish() throws(CommandFailure) {
+        try drain()
+        guard let target else { return }
+        guard fsync(file) == 0 else { throw DurableFile.failed(target) }
+        close(file)
+        file = -1
+        try DurableFile.place(draft, as: target)
+        Drafts.remove(draft)
+    }
+
+    /// Deletes the draft, unless `finish` has given it its name.
+    func discard() {
+        guard target != nil else { return }
+        if file >= 0 { close(file) }
+        unlink(draft)
+        Drafts.remove(draft)
+    }
+
+    private func drain() throws(CommandFailure) {
+        guard writeAll(buffer, to: file) else {
+            // The reader has ended, as with `head`.
+            if target == nil, errno == EPIPE { CommandExit.done.exit() }
+            throw DurableFile.failed(path ?? "standard output")
+        }
+        buffer.removeAll(keepingCapacity: true)
+    }
+}

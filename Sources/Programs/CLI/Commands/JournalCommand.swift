@@ -1,0 +1,377 @@
+import ArgumentParser
+import Foundation
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastJournal
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
+
+struct JournalCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "journal",
+        abstract: "Inspect, verify, back up and restore a node's journal.",
+        discussion: """
+            `status`, `events`, `verify`, `backup`, `export` and `retention` only read the journal, so the node may \
+            be running.
+            """,
+        subcommands: [
+            JournalStatus.self, JournalEvents.self, JournalVerify.self, JournalBackup.self, JournalRestore.self,
+            JournalExport.self,
+            JournalImport.self, JournalRetention.self, JournalCompact.self,
+        ])
+}
+
+/// Selects the journal.
+struct JournalOption: ParsableArguments {
+    @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
+    var data: String
+}
+
+struct JournalStatus: ParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Show the journal's node and cluster, and the extent of each shard's log.",
+        discussion: "COMMITTED is at most a second behind a running node; entities are stored as of CHECKPOINT.")
+
+    @OptionGroup var journal: JournalOption
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        let reader = try JournalReader(directory: journal.data)
+        defer { reader.close() }
+        let report = Report(path: reader.path, identity: try reader.identity(), shards: try reader.shards())
+        if output.json { StandardOutput.json(report) } else { report.print() }
+    }
+
+    private struct Report: Encodable {
+        var path: String
+        var file: String
+        var cluster: String?
+        var node: UInt32?
+        var name: String?
+        var startCounter: UInt64
+        var shards: [ShardLine]
+
+        struct ShardLine: Encodable {
+            var shard: String
+            var term: UInt64
+            var vote: UInt32?
+            var first: UInt64
+            var last: UInt64
+            var commit: UInt64
+            var checkpoint: UInt64
+        }
+
+        init(path: String, identity: FileIdentity, shards: [ShardStatus]) {
+            self.path = path
+            file = identity.file.description
+            cluster = identity.cluster?.description
+            node = identity.node?.rawValue
+            name = identity.name
+            startCounter = identity.starts.count
+            self.shards = shards.map { shard in
+                ShardLine(
+                    shard: shard.shard, term: shard.term.rawValue, vote: shard.vote?.rawValue,
+                    first: shard.firstIndex.rawValue, last: shard.lastIndex.rawValue,
+                    commit: shard.commitIndex.rawValue, checkpoint: shard.checkpointIndex.rawValue)
+            }
+        }
+
+        func print() {
+            StandardOutput.line("journal  \(path)")
+            StandardOutput.line("file     \(file), opened \(counted(startCounter, "time", "times"))")
+            StandardOutput.line("cluster  \(cluster ?? "none yet")")
+            StandardOutput.line("node     \(node.map { "\($0)" } ?? "none yet")\(name.map { " (\($0))" } ?? "")")
+            StandardOutput.line("")
+            var table = TextTable(
+                ("SHARD", .left), ("TERM", .right), ("FIRST", .right), ("LAST", .right), ("COMMITTED", .right),
+                ("CHECKPOINT", .right))
+            for shard in shards {
+                table.add(
+                    shard.shard, "\(shard.term)", "\(shard.first)", "\(shard.last)", "\(shard.commit)",
+                    "\(shard.checkpoint)")
+            }
+            table.print()
+        }
+    }
+}
+
+struct JournalEvents: ParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "events",
+        abstract: "List the committed events, in the order in which this node wrote them.",
+        discussion: "Prints time, entity, revision and event. The cluster's own events appear as `directory`.")
+
+    @Option(help: ArgumentHelp("Only this entity's events: its id, or KIND/ID.", valueName: "entity"))
+    var entity: String?
+
+    @Flag(help: "With --entity: print its rows' positions, for SELECT … FROM events WHERE position IN (…).")
+    var positions = false
+
+    @OptionGroup var journal: JournalOption
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard !positions || entity != nil else { throw ValidationError("--positions needs --entity.") }
+    }
+
+    func run() throws {
+        let reader = try JournalReader(directory: journal.data)
+        defer { reader.close() }
+        if positions, let entity { return try list(Self.names(entity).compactMap(\.id), reader) }
+        // An id may contain a slash, so the argument can be an id or a kind and an id. Shows both.
+        let names = entity.map(Self.names) ?? [(kind: nil, id: nil)]
+        for (kind, id) in names {
+            try reader.forEachEvent(entity: id) { event in
+                guard kind == nil || kind == event.kind else { return true }
+                // Hides the directory's events if an entity was named.
+                if entity != nil, event.shard == "directory" { return true }
+                output.show(EventDocument(event))
+                return true
+            }
+        }
+    }
+
+    private func list(_ ids: [String], _ reader: JournalReader) throws {
+        var found: Set<Int64> = []
+        for id in ids { found.formUnion(try reader.positionsOfEvents(entity: id)) }
+        let sorted = found.sorted()
+        output.show(["positions": sorted], text: sorted.map(String.init).joined(separator: ","))
+    }
+
+    static func names(_ text: String) -> [(kind: String?, id: String?)] {
+        var names: [(kind: String?, id: String?)] = [(nil, text)]
+        if let slash = text.firstIndex(of: "/") {
+            names.append((String(text[..<slash]), String(text[text.index(after: slash)...])))
+        }
+        return names
+    }
+}
+
+struct JournalRetention: ParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "retention",
+        abstract: "Show how much history each shard has, and how much --retain would delete.",
+        discussion: """
+            By default a node keeps the whole history. `holdfast node --retain N` keeps N entries of each shard \
+            before its newest checkpoint. Older entries are deleted once a majority of the shard's replicas has a \
+            checkpoint that includes them. Entities' states, request ids and revisions stay, their older events do \
+            not. `holdfast journal compact` then makes the file smaller.
+            """)
+
+    @Option(
+        help: ArgumentHelp("Count the entries that --retain N would delete.", valueName: "n"),
+        transform: WholeNumber.option)
+    var keep: UInt64?
+
+    @OptionGroup var journal: JournalOption
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        let reader = try JournalReader(directory: journal.data)
+        defer { reader.close() }
+        let shards = try reader.shards().map { Line($0, keep: keep) }
+        let space = try reader.space()
+        guard !output.json else { return shards.forEach { StandardOutput.json($0) } }
+        var table = TextTable(
+            ("SHARD", .left), ("FIRST", .right), ("LAST", .right), ("HELD", .right), ("CHECKPOINT", .right),
+            ("WOULD GO", .right))
+        for line in shards {
+            table.add(
+                line.shard, "\(line.first)", "\(line.last)", "\(line.held)", "\(line.checkpoint)",
+                line.wouldGo.map { "\($0)" } ?? "")
+        }
+        table.print()
+        StandardOutput.line("")
+        StandardOutput.line(
+            "The file has \(ProgressBar.grouped(Int64(space.bytes >> 20))) MiB, of which "
+                + "\(ProgressBar.grouped(Int64(space.freeBytes >> 20))) MiB are free for use.")
+    }
+
+    private struct Line: Encodable {
+        var shard: String
+        var first: UInt64
+        var last: UInt64
+        var held: UInt64
+        var checkpoint: UInt64
+        /// Entries that would be deleted; nil if not requested.
+        var wouldGo: UInt64?
+
+        init(_ status: ShardStatus, keep: UInt64?) {
+            shard = status.shard
+            first = status.firstIndex.rawValue
+            last = status.lastIndex.rawValue
+            held = last >= first ? last - first + 1 : 0
+            checkpoint = status.checkpointIndex.rawValue
+            guard let keep else { return }
+            let newest = status.commitIndex.rawValue
+            let limit = min(checkpoint, newest > keep ? newest - keep : 0)
+            wouldGo = limit >= first ? limit - first + 1 : 0
+        }
+    }
+}
+
+struct JournalCompact: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "compact",
+        abstract: "Rewrite a stopped node's journal without the space of deleted rows.",
+        discussion: """
+            The new file is verified before it replaces the old one, so the disk needs room for both. Use it to \
+            return space to the file system after trimming (`holdfast node --retain`) or after many shards have moved \
+            away. A node reuses that space without it.
+            """)
+
+    @OptionGroup var journal: JournalOption
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+        var options = JournalOptions()
+        options.createsFile = false
+        let file = try JournalFile.openRecovered(directory: journal.data, options: options)
+        let found = try output.withProgress("verifying") { bar in try file.compact { bar.show($0, of: nil) } }
+        output.show(
+            Compacted(
+                path: journal.data, bytesBefore: found.bytesBefore, bytesAfter: found.bytesAfter,
+                entries: found.verification.entries),
+            text:
+                "\(journal.data): \(Self.text(found.bytesBefore)) before, \(Self.text(found.bytesAfter)) now, verified")
+    }
+
+    private static func text(_ bytes: Int) -> String { "\(ProgressBar.grouped(Int64(bytes >> 10))) KiB" }
+
+    private struct Compacted: Encodable {
+        var path: String
+        var bytesBefore: Int
+        var bytesAfter: Int
+        var entries: Int64
+    }
+}
+
+struct JournalVerify: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "verify",
+        abstract: "Verify a journal, a backup, or all journals of a cluster.",
+        discussion: """
+            With --data or --from, all checksums are recomputed, and the states of this program's kinds are rebuilt \
+            from their events and compared with the stored ones.
+
+            With --connect, every node reads its own journal, and the replicas of each shard are compared. The first \
+            differing entry is reported, as are entities with different states. Comparing states appends an entry to \
+            each shard.
+
+            Exits with 74 for damage (1 with --connect), and with 69 if a node could not be checked. `holdfast node \
+            repair` replaces a damaged node from its peers.
+            """)
+
+    @Flag(help: "With --connect: only compare the last checksums, without reading older entries.")
+    var quick = false
+
+    @OptionGroup var source: SourceOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        if let data = source.data { return try verify(try JournalReader(directory: data)) }
+        if let from = source.from { return try verify(backup: from) }
+        let report = try await source.cluster.withCluster { cluster in
+            let bar = ProgressBar("reading", .count("entries"), isQuiet: output.json)
+            defer { bar.end() }
+            return try await ClusterVerification(
+                cluster, isQuick: quick, limit: source.cluster.limit, progress: bar.show
+            ).run()
+        }
+        if output.json { StandardOutput.json(report) } else { report.print() }
+        try report.check()
+    }
+
+    private func verify(backup path: String) throws {
+        let source = try BackupSource(path)
+        guard source.manifest != nil else { return try verify(source.reader) }
+        defer { source.reader.close() }
+        let found = try output.withProgress("verifying") {
+            try source.verify(replaying: Verification.kinds, progress: $0.show)
+        }
+        output.show(
+            VerificationReport(found, path: source.path), text: "sound, and matches its manifest: \(found.text)")
+    }
+
+    private func verify(_ reader: JournalReader) throws {
+        defer { reader.close() }
+        let found = try output.verify(reader)
+        if output.json {
+            StandardOutput.json(VerificationReport(found, path: reader.path))
+        } else {
+            for problem in found.problems { StandardOutput.line(problem) }
+            if found.isCut { StandardOutput.line("… and more") }
+            if found.isSound { StandardOutput.line("sound: \(found.text)") }
+        }
+        guard found.isSound else {
+            let count =
+                "\(found.isCut ? "more than " : "")\(counted(found.problems.count, "problem", "problems"))"
+            throw CommandFailure.corrupt(
+                source.data.map {
+                    "\(reader.path) is damaged: \(count). Stop the node and repair it from its peers: holdfast "
+                        + "node repair --data \($0) --seed HOST:PORT. Without other nodes, restore a backup."
+                } ?? "\(reader.path) is damaged: \(count). Use another backup.")
+        }
+    }
+}
+
+struct VerificationReport: Encodable {
+    var path: String
+    var sound: Bool
+    var entries: Int64
+    var shards: Int
+    var entities: Int64
+    /// How many of them were rebuilt from their events.
+    var replayed: Int64
+    var problems: [String]
+
+    init(_ found: Verification, path: String) {
+        self.path = path
+        sound = found.isSound
+        entries = found.entries
+        shards = found.groups
+        entities = found.entities
+        replayed = found.replayed
+        problems = found.problems
+    }
+}
+
+extension OutputOptions {
+    /// Verifies a journal with this program's kinds, and shows the progress.
+    func verify(_ reader: JournalReader) throws -> Verification {
+        let total = try reader.rowCountMax()
+        return try withProgress("verifying") { bar in
+            try reader.verify(replaying: Verification.kinds) { bar.show($0, of: total) }
+        }
+    }
+}
+
+extension Verification {
+    /// The kinds whose states this program can rebuild.
+    static var kinds: [KindRuntime] { (Program.current.kinds + SystemKinds.all).map { KindRuntime($0) } }
+
+    var text: String {
+        "\(entries) entries of \(groups) groups, \(entities) entity states"
+            + (replayed > 0 ? ", \(replayed) of them as their events make them" : "")
+    }
+}
+
+extension ClusterVerification.Report {
+    func print() {
+        for problem in problems { StandardOutput.line(problem) }
+        for entity in differing {
+            StandardOutput.line("the replicas have different states of \(Printable.text(entity))")
+        }
+        for item in unchecked { StandardOutput.line("not checked: \(item)") }
+        guard sound else { return }
+        let entries = shards.reduce(UInt64(0)) { $0 &+ $1.index }
+        StandardOutput.line(
+            "sound: \(shards.count) groups, \(entries) entries\(states > 0 ? ", \(states) states" : ""), equal "
+                + "on all nodes that were asked")
+    }
+
+}

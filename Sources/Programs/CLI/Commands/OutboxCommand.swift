@@ -1,0 +1,131 @@
+import ArgumentParser
+import HoldfastDirectory
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastNode
+import HoldfastProtocol
+
+struct OutboxCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "outbox",
+        abstract: "List, retry and drop undelivered messages and effects.",
+        subcommands: [OutboxList.self, OutboxRetry.self, OutboxDrop.self])
+}
+
+struct OutboxList: AsyncParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List undelivered messages and effects.",
+        discussion: """
+            Prints id, entity, message or effect, failed attempts, the reason if it is parked, and the last error, \
+            separated by tabs. Items that are delivered at once do not appear. An effect's key, such as a webhook's \
+            webhook-id, begins with its id.
+            """)
+
+    @Flag(help: "Only parked items, which need outbox retry or drop.")
+    var parked = false
+
+    @Option(help: ArgumentHelp("Only items from entities of this kind.", valueName: "kind"))
+    var kind: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let items = try await cluster.withCluster { cluster in
+            var items: [WorkDocument] = []
+            let kinds =
+                if let kind { [kind] } else {
+                    try await cluster.clusterMap(timeout: self.cluster.limit).kinds.map(\.name)
+                }
+            for kind in kinds {
+                let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
+                items += try await questions.work(isParkedOnly: parked) { $0.isInOutbox }.map {
+                    WorkDocument($0.shard, $0.work)
+                }
+            }
+            return items
+        }
+        for item in items {
+            let what = item.to.map { "\(item.command ?? "") to \($0.kind)/\($0.id)" } ?? item.name ?? item.type
+            let cells = [
+                item.id, "\(item.kind)/\(item.entity)", what, "\(item.attempts)", item.parked ?? "",
+                item.problem ?? "",
+            ]
+            output.show(item, text: cells.map { Printable.text($0) }.joined(separator: "\t"))
+        }
+    }
+}
+
+struct OutboxRetry: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "retry", abstract: "Retry parked messages and effects.",
+        discussion: "Give one id, or select parked items with --all, --kind and --handler.")
+
+    @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
+    var id: String?
+
+    @Flag(help: "All parked items.")
+    var all = false
+
+    @Option(help: ArgumentHelp("Parked items from entities of this kind.", valueName: "kind"))
+    var kind: String?
+
+    @Option(help: ArgumentHelp("Only effects of this handler, as effects list shows it.", valueName: "handler"))
+    var handler: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        let isForMany = all || kind != nil || handler != nil
+        guard (id == nil) == isForMany else {
+            throw ValidationError(
+                isForMany
+                    ? "an id cannot be combined with --all, --kind or --handler."
+                    : "give an id, --all, --kind or --handler.")
+        }
+    }
+
+    func run() async throws {
+        if let id { return try await settle(id, isDropped: false, cluster, output) }
+        let count = try await cluster.withCluster {
+            try await $0.retryWork(ofKind: kind, handler: handler, timeout: cluster.limit)
+        }
+        output.show(RetriedWork(retried: count), text: "tried again: \(count)")
+    }
+}
+
+struct OutboxDrop: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "drop",
+        abstract: "Delete a message or an effect without delivering it.",
+        discussion: "Its sender gets neither a reply nor a refusal.")
+
+    @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
+    var id: String
+
+    @Flag(help: "Confirm; this cannot be undone.")
+    var yes = false
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard yes else { throw ValidationError("dropping cannot be undone; add --yes to drop \(id).") }
+    }
+
+    func run() async throws { try await settle(id, isDropped: true, cluster, output) }
+}
+
+private func settle(_ id: String, isDropped: Bool, _ options: ClusterOptions, _ output: OutputOptions) async throws {
+    guard let (shard, number) = WorkDocument.place(id) else {
+        throw ValidationError("the id “\(id)” is not written KIND/SHARD-NUMBER, as in account/3-17.")
+    }
+    let timeout = options.limit
+    try await options.withCluster { cluster in
+        try await cluster.questions(about: shard.kind, timeout: timeout).settleWork(
+            in: shard.number, number, isDropped: isDropped)
+    }
+    if output.json { StandardOutput.json(["id": id]) }
+}

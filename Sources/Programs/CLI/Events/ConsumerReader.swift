@@ -1,0 +1,161 @@
+import Foundation
+import HoldfastNode
+import Synchronization
+
+/// Reads a kind's events as a consumer, alone or with the other readers of a shared name.
+struct ConsumerReader {
+    let name: String
+    let kind: String
+    let types: [String]
+    let isShared: Bool
+    /// The most events of one batch.
+    let limit: Int
+    let cluster: Cluster
+    let timeout: Duration
+    /// Where a new consumer begins.
+    let start: FeedStart
+    let progress: ConsumerProgress
+
+    var membership: ConsumerMembership?
+    var presence: ConsumerPresence?
+    var lease: ConsumerLease?
+    var batches: FeedBatches?
+    /// The position after the last event that was passed on.
+    var position: FeedPosition?
+
+    /// The next batch; nil while other readers have all shards.
+    mutating func next() async throws -> FeedBatch? {
+        if isShared {
+            if membership == nil {
+                let joined = try await cluster.consumers(timeout: timeout).join(name, feed: kind, from: start)
+                progress.begin(joined, at: nil)
+                (membership, presence) = (joined, joined.presence())
+            }
+            _ = try await hasMoved()
+        } else if lease == nil {
+            let opened = try await cluster.consumers(timeout: timeout).open(name, feed: kind, from: start)
+            progress.begin(opened, at: opened.position)
+            (lease, position) = (opened, opened.position)
+        }
+        if batches == nil {
+            // Existing readers still have all shards until their next requests.
+            guard !isShared || position != nil else { return nil }
+            batches = FeedBatches(
+                try await cluster.questions(about: kind, timeout: timeout),
+                from: position.map(FeedStart.after) ?? .oldest, types: types, limit: limit,
+                resting: membership?.resting ?? [])
+        }
+        do { return try await batches?.next() } catch let error as FeedError {
+            let consumer: (any ConsumerHold)? = membership ?? lease
+            throw consumer?.explaining(error) ?? error
+        }
+    }
+
+    /// Events up to here have been passed on and need not be read again.
+    mutating func pass(_ position: FeedPosition) { self.position = position }
+
+    /// Reads the events after the last `pass` again.
+    mutating func goBack() { batches = nil }
+
+    /// Whether this reader's shards have changed. `next` then returns the rest of the last batch again, as far as its
+    /// shards are still this reader's.
+    mutating func hasMoved() async throws -> Bool {
+        guard let membership, membership.isDue else { return false }
+        // So that the shard's next reader does not process these events again.
+        try await progress.acknowledge()
+        guard let place = try await membership.renew(behind: position) else { return false }
+        (position, batches) = (place, nil)
+        return true
+    }
+}
+
+/// Acknowledges processed events once a second and at the end. After a crash, events processed since the last time come
+/// again.
+final class ConsumerProgress: Sendable {
+    private struct State {
+        var consumer: (any ConsumerHold)?
+        var done: FeedPosition?
+        var acknowledged: FeedPosition?
+        var next = ContinuousClock.now
+    }
+
+    private let state = Mutex(State())
+    private static let interval = Duration.seconds(1)
+
+    func begin(_ consumer: any ConsumerHold, at position: FeedPosition?) {
+        state.withLock { ($0.consumer, $0.done, $0.acknowledged) = (consumer, position, position) }
+    }
+
+    func done(through position: FeedPosition) { state.withLock { $0.done = position } }
+
+    func acknowledgeIfDue() async throws {
+        if state.withLock({ $0.next <= .now }) { try await acknowledge() }
+    }
+
+    /// Acknowledges everything that is processed.
+    func acknowledge() async throws {
+        let (consumer, done) = state.withLock { ($0.consumer, $0.done == $0.acknowledged ? nil : $0.done) }
+        guard let consumer, let done else { return }
+        state.withLock { $0.next = .now + Self.interval }
+        try await consumer.acknowledge(done)
+        state.withLock { $0.acknowledged = done }
+    }
+
+    /// Does the same and gives up this reader's shards.
+    func end() async throws {
+        try await acknowledge()
+        try await (state.withLock { $0.consumer } as? ConsumerMembership)?.leave()
+    }
+}
+
+/// The program that reads standard output through a pipe, or through a socket, as Node.js starts programs.
+enum OutputReader {
+    enum State {
+        /// It has read everything that was written.
+        case hasTaken
+        case isBusy
+        /// It has ended or closed its input.
+        case isGone
+    }
+
+    private static let type: mode_t = {
+        var status = stat()
+        return fstat(STDOUT_FILENO, &status) == 0 ? status.st_mode & S_IFMT : 0
+    }()
+
+    static var isProgram: Bool { type == S_IFIFO || type == S_IFSOCK }
+
+    static var state: State {
+        var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+        if poll(&output, 1, 0) > 0 { return .isGone }
+        #if os(Linux)
+            var unread: Int32 = 0
+            let question = type == S_IFIFO ? FIONREAD : TIOCOUTQ
+            return ioctl(STDOUT_FILENO, UInt(question), &unread) == 0 && unread > 0 ? .isBusy : .hasTaken
+        #else
+            // Only Linux reports unread bytes at the writing end.
+            return .hasTaken
+        #endif
+    }
+
+    /// Waits until the program has read everything that was written, or `isWanted` returns false.
+    static func wait(while isWanted: () -> Bool) async -> State {
+        let begun = ContinuousClock.now
+        // A fast program reads again sooner than a sleep would end.
+        for _ in 0..<200 {
+            let state = state
+            guard state == .isBusy else { return state }
+            sched_yield()
+        }
+        while isWanted() {
+            let state = state
+            guard state == .isBusy else { return state }
+            let pause = min(max((ContinuousClock.now - begun) / 16, .microseconds(100)), .milliseconds(50))
+            try? await Task.sleep(for: pause)
+        }
+        return .isBusy
+    }
+
+    /// Flushes standard output to disk if it is a file.
+    static func sync() { if type == S_IFREG { fsync(STDOUT_FILENO) } }
+}

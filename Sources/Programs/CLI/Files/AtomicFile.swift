@@ -1,0 +1,157 @@
+package import Foundation
+import HoldfastOperations
+import HoldfastProcesses
+
+/// Replaces small files that other processes read meanwhile, such as tokens and certificates.
+package enum AtomicFile {
+    /// Replaces a file atomically: readers see the old or the new content.
+    ///
+    /// Links are followed, and mode and owner are kept. A file that is a mount point itself cannot be replaced, and is
+    /// overwritten in place.
+    /// - Parameter mode: for a new file.
+    /// - Throws: 74, with the reason; then nothing has changed.
+    package static func replace(_ bytes: [UInt8], at path: String, mode: mode_t) throws(CommandFailure) {
+        let target = try DurableFile.resolved(path)
+        let former = FileProperties(target)
+        // Devices and pipes are written to, not replaced.
+        if let former, !former.isRegular { return try DurableFile.write(bytes, to: path) }
+        let folder = DurableFile.parent(of: target)
+        let draft = "\(target).\(Drafts.name(for: purpose))"
+        // Before it exists, as a signal may arrive at any time.
+        Drafts.add(draft)
+        defer { Drafts.remove(draft) }
+        let file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard file >= 0 else {
+            let code = errno
+            let isClosed = [EACCES, EPERM, EROFS].contains(code)
+            let error = DurableFile.failed(path, at: draft, code)
+            // The folder may not allow new files, if the file is mounted separately or only the file is writable.
+            guard isClosed, former != nil, access(target, W_OK) == 0 else { throw error }
+            return try DurableFile.write(bytes, to: path)
+        }
+        var isDone = false
+        defer {
+            close(file)
+            if !isDone { unlink(draft) }
+        }
+        try DurableFile.fill(file, bytes, path)
+        if let former, former.user != geteuid() || former.group != getegid() {
+            guard fchown(file, former.user, former.group) == 0 else {
+                throw CommandFailure.cannotWrite(
+                    "\(path) belongs to another user or group, and this user cannot preserve that "
+                        + "(\(errorText())). It was not changed. Run the command as that user.")
+            }
+        }
+        // After the owner, as changing that clears bits of the mode.
+        guard fchmod(file, former?.mode ?? mode) == 0, fsync(file) == 0 else { throw DurableFile.failed(path) }
+        if Foundation.rename(draft, target) != 0 {
+            guard errno == EBUSY else { throw DurableFile.failed(path) }
+            return try DurableFile.write(bytes, to: path)
+        }
+        isDone = true
+        try DurableFile.flushFolder(folder)
+    }
+
+    private static let purpose = "new"
+
+    /// Deletes drafts of killed commands. Call it with the folder's lock held, so that no other command uses one.
+    package static func deleteStaleDrafts(of path: String) {
+        guard let target = try? DurableFile.resolved(path) else { return }
+        let folder = DurableFile.parent(of: target)
+        let name = URL(fileURLWithPath: target).lastPathComponent
+        for entry in (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? [] {
+            // Version 0.1 named them `tokens.json.1.new`.
+            let isOld =
+                entry.hasPrefix(name + ".") && entry.hasSuffix(".new")
+                && Int32(entry.dropFirst(name.count + 1).dropLast(4)) != nil
+            if isOld || Drafts.isName(entry, prefix: name + ".", purpose: purpose) { unlink(folder + "/" + entry) }
+        }
+    }
+
+}
+
+/// The properties that a replacement keeps.
+private struct FileProperties {
+    var user: uid_t
+    var group: gid_t
+    var mode: mode_t
+    var isRegular: Bool
+
+    /// Nil if the file does not exist.
+    init?(_ path: String) {
+        guard let attributes = try? FileManager.default.attributesOfItem(atPath: path) else { return nil }
+        isRegular = attributes[.type] as? FileAttributeType == .typeRegular
+        user = (attributes[.ownerAccountID] as? NSNumber)?.uint32Value ?? geteuid()
+        group = (attributes[.groupOwnerAccountID] as? NSNumber)?.uint32Value ?? getegid()
+        mode = (attributes[.posixPermissions] as? NSNumber).map { mode_t($0.uint16Value) & 0o7777 } ?? 0o600
+    }
+}
+
+/// Locks a folder for one command that reads, changes and writes a file in it.
+///
+/// The lock is on the folder itself, so no extra file is needed. The kernel releases it when the process ends.
+package enum FileLock {
+    package static let quietTime = Duration.seconds(10)
+    private static let pauseMicroseconds: UInt32 = 5_000
+
+    /// Runs `body` once no other command holds the folder's lock.
+    ///
+    /// Waits without a deadline, as a long queue may still make progress.
+    /// - Parameters:
+    ///   - quietTime: after this time, `tell` is called once.
+    ///   - tell: explains the wait.
+    /// - Throws: what `body` throws, and 74 for a folder that cannot be opened.
+    package static func holding<Value>(
+        _ folder: String, quietTime: Duration = quietTime, tell: (String) -> Void = StandardError.line,
+        _ body: () throws(CommandFailure) -> Value
+    ) throws(CommandFailure) -> Value {
+        let descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw DurableFile.failed(folder) }
+        defer { close(descriptor) }
+        let begun = ContinuousClock.now
+        var hasReported = false
+        while flock(descriptor, hasReported ? LOCK_EX : LOCK_EX | LOCK_NB) != 0 {
+            let code = errno
+            if code == EINTR { continue }
+            guard code == EWOULDBLOCK else {
+                // The file system does not support locks, so commands are not kept apart.
+                guard code == EOPNOTSUPP || code == ENOLCK || code == EBADF else {
+                    throw DurableFile.failed(folder, code)
+                }
+                break
+            }
+            if ContinuousClock.now - begun >= quietTime {
+                hasReported = true
+                tell("Waiting for another command that changes files in \(folder).")
+            } else {
+                usleep(pauseMicroseconds)
+            }
+        }
+        return try body()
+    }
+}
+
+/// Reads a file to its end; also a pipe, which has no size (`<(…)` in a shell).
+enum WholeFile {
+    enum ReadError: Error {
+        /// With the system's error number.
+        case unreadable(Int32)
+        case tooLong
+    }
+
+    static func read(_ path: String, bytesMax: Int) throws(ReadError) -> [UInt8] {
+        let file = open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { throw .unreadable(errno) }
+        defer { close(file) }
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 64 << 10)
+        while true {
+            let count = Foundation.read(file, &chunk, chunk.count)
+            if count < 0, errno == EINTR { continue }
+            guard count >= 0 else { throw .unreadable(errno) }
+            if count == 0 { return bytes }
+            bytes += chunk[..<count]
+            guard bytes.count <= bytesMax else { throw .tooLong }
+        }
+    }
+}

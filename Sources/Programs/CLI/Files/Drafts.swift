@@ -1,0 +1,126 @@
+import Dispatch
+import Foundation
+import HoldfastOperations
+import Synchronization
+
+/// Drafts of this process that are not complete. They are deleted when it ends, by an error, `exit` or a signal.
+///
+/// After `kill -9` they stay until the next command of the same type deletes them; their names are never reused.
+enum Drafts {
+    private struct State {
+        var paths: Set<String> = []
+        var sources: [any DispatchSourceSignal] = []
+        /// A signal has arrived.
+        var isEnding = false
+        var counter = SignalCounter()
+        /// The process that created them, as a forked child must not delete its parent's.
+        var owner: pid_t = 0
+    }
+
+    private static let state = Mutex(State())
+    private static let signals = [SIGINT, SIGTERM, SIGHUP]
+
+    /// An unused name beside `path`, or in it. Process numbers are not enough, as they repeat, for example at every
+    /// start of a container.
+    static func name(for purpose: String) -> String {
+        "\(purpose)-\(getpid())-\(UInt64.random(in: .min ... .max).paddedHex)"
+    }
+
+    /// Whether a file has a name from `name(for:)` after `prefix`.
+    static func isName(_ name: String, prefix: String, purpose: String) -> Bool {
+        guard name.hasPrefix(prefix + purpose + "-") else { return false }
+        let parts = name.dropFirst(prefix.count + purpose.count + 1).split(
+            separator: "-", omittingEmptySubsequences: false)
+        guard parts.count == 2, !parts[0].isEmpty, parts[1].count == 16 else { return false }
+        return parts[0].allSatisfy { $0.isASCII && $0.isNumber } && parts[1].allSatisfy { $0.isASCII && $0.isHexDigit }
+    }
+
+    static func add(_ path: String) {
+        state.withLock { state in
+            state.paths.insert(path)
+            guard state.owner != getpid() else { return }
+            state.owner = getpid()
+            atexit { Drafts.deleteAll() }
+            for number in signals where !isIgnored(number) { state.sources.append(watch(number)) }
+        }
+    }
+
+    /// Returns once the signal is handled. Before that it ends the process as usual, and there is nothing to delete.
+    private static func watch(_ number: Int32) -> any DispatchSourceSignal {
+        let isWatched = DispatchSemaphore(value: 0)
+        let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
+        source.setRegistrationHandler { isWatched.signal() }
+        source.setEventHandler {
+            // Deleting a large draft takes time. A second signal ends the process at once.
+            let occurrence = state.withLock { state in
+                state.isEnding = true
+                return state.counter.receive()
+            }
+            switch occurrence {
+            case .first:
+                DispatchQueue.global().async {
+                    deleteAll()
+                    end(by: number)
+                }
+            case .duplicate: break
+            case .second: _exit(128 + number)
+            }
+        }
+        source.resume()
+        isWatched.wait()
+        #if canImport(Darwin)
+            // On Linux, Dispatch also sees ignored signals; on macOS it has its own handler.
+            signal(number, SIG_IGN)
+        #endif
+        return source
+    }
+
+    /// Ends the process by the signal, as shells check how commands end.
+    private static func end(by number: Int32) -> Never {
+        signal(number, SIG_DFL)
+        var own = sigset_t()
+        sigemptyset(&own)
+        sigaddset(&own, number)
+        pthread_sigmask(SIG_UNBLOCK, &own, nil)
+        raise(number)
+        // The signal does not end process 1 of a container.
+        _exit(128 + number)
+    }
+
+    /// The draft was renamed or deleted.
+    static func remove(_ path: String) { _ = state.withLock { $0.paths.remove(path) } }
+
+    static func deleteAll() {
+        let paths = state.withLock { state in
+            defer { state.paths = [] }
+            return state.owner == getpid() ? state.paths : []
+        }
+        for path in paths {
+            // The command may still be writing there.
+            for _ in 0..<attemptsMax {
+                try? FileManager.default.removeItem(atPath: path)
+                guard FileManager.default.fileExists(atPath: path) else { break }
+                usleep(10_000)
+            }
+        }
+    }
+
+    private static let attemptsMax = 100
+
+    /// A command whose draft is being deleted reports no error: the signal ends it.
+    static func yieldToSignal() {
+        while state.withLock({ $0.isEnding }) { usleep(10_000) }
+    }
+
+    /// Ignored signals stay ignored, as with `nohup`.
+    private static func isIgnored(_ number: Int32) -> Bool {
+        var action = sigaction()
+        guard sigaction(number, nil, &action) == 0 else { return false }
+        #if canImport(Darwin)
+            return action.__sigaction_u.__sa_handler == SIG_IGN
+        #else
+            return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)
+                == unsafeBitCast(SIG_IGN, to: Int.self)
+        #endif
+    }
+}

@@ -1,0 +1,106 @@
+import ArgumentParser
+import Foundation
+import HoldfastEntities
+import HoldfastNode
+import HoldfastOperations
+import Logging
+
+/// The cluster's address, and how long to wait for it.
+struct ClusterOptions: ParsableArguments {
+    static let defaultAddress = "127.0.0.1:7400"
+
+    @Option(
+        help: ArgumentHelp(
+            "Nodes of the cluster; one is enough. Default: HOLDFAST_CONNECT, or \(defaultAddress).",
+            valueName: "host:port[,host:port…]"))
+    var connect: [String] = []
+
+    @Option(help: ArgumentHelp("How long to try. Default: 10, or 60 for long operations.", valueName: "seconds"))
+    var timeout: Seconds?
+
+    @OptionGroup var tls: TLSOptions
+
+    /// For one request.
+    var limit: Duration { timeout?.duration ?? .seconds(10) }
+    /// For what copies data or waits for nodes.
+    var longLimit: Duration { timeout?.duration ?? .seconds(60) }
+
+    func addresses(environment: [String: String] = ProcessInfo.processInfo.environment) -> [String] {
+        let named = connect.isEmpty ? [environment["HOLDFAST_CONNECT"] ?? ""] : connect
+        let list = named.flatMap { $0.split(separator: ",") }.map { $0.trimmingCharacters(in: .whitespaces) }
+            .filter { !$0.isEmpty }
+        return list.isEmpty && connect.isEmpty ? [Self.defaultAddress] : list
+    }
+
+    /// Whether the option or the environment names a cluster.
+    var isNamed: Bool { !connect.isEmpty || ProcessInfo.processInfo.environment.nonEmpty("HOLDFAST_CONNECT") != nil }
+
+    /// Runs `body` with a connection to the cluster, and closes it.
+    func withCluster<Value>(within timeout: Duration? = nil, _ body: (Cluster) async throws -> Value) async throws
+        -> Value
+    {
+        let cluster = try await Cluster.connect(
+            to: addresses(), timeout: timeout ?? limit, tls: try tls.files(), logger: .silent)
+        return try await cluster.closing(after: body)
+    }
+}
+
+/// Selects a node's journal, a backup or a cluster.
+struct SourceOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("A node's folder. The node may be running.", valueName: "dir"), completion: .directory)
+    var data: String?
+
+    @Option(help: ArgumentHelp("The backup of a node or a cluster.", valueName: "path"), completion: .file())
+    var from: String?
+
+    @OptionGroup var cluster: ClusterOptions
+
+    func validate() throws {
+        let count = [data != nil, from != nil, !cluster.connect.isEmpty].count { $0 }
+        guard count == 1 || (count == 0 && cluster.isNamed) else {
+            throw ValidationError("name one of --data DIR, --from BACKUP and --connect HOST:PORT.")
+        }
+    }
+}
+
+/// The certificate with which a command connects to a cluster with TLS.
+struct TLSOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The cluster's CA, in PEM. Default: HOLDFAST_TLS_CA.", valueName: "file"))
+    var tlsCa: String?
+
+    @Option(
+        help: ArgumentHelp("The client's certificate, in PEM. Default: HOLDFAST_TLS_CERTIFICATE.", valueName: "file"))
+    var tlsCertificate: String?
+
+    @Option(help: ArgumentHelp("The key of the certificate, in PEM. Default: HOLDFAST_TLS_KEY.", valueName: "file"))
+    var tlsKey: String?
+
+    /// Nil without TLS.
+    func files(environment: [String: String] = ProcessInfo.processInfo.environment) throws(CommandFailure) -> TLSFiles?
+    {
+        try TLSFiles(
+            tlsCa ?? environment.nonEmpty("HOLDFAST_TLS_CA"),
+            tlsCertificate ?? environment.nonEmpty("HOLDFAST_TLS_CERTIFICATE"),
+            tlsKey ?? environment.nonEmpty("HOLDFAST_TLS_KEY"))
+    }
+}
+
+extension TLSFiles {
+    /// All three files, or none.
+    init?(_ ca: String?, _ certificate: String?, _ key: String?) throws(CommandFailure) {
+        let named = [("--tls-ca", ca), ("--tls-certificate", certificate), ("--tls-key", key)]
+        let missing = named.filter { $0.1 == nil }.map(\.0)
+        guard missing.count < named.count else { return nil }
+        guard let ca, let certificate, let key else {
+            throw .usage(
+                "TLS needs --tls-ca, --tls-certificate and --tls-key; \(missing.joined(separator: " and ")) "
+                    + "\(missing.count == 1 ? "is" : "are") missing")
+        }
+        self.init(ca: ca, certificate: certificate, key: key)
+    }
+}
+
+extension Logger {
+    /// For clients on the command line, whose errors end the command.
+    static let silent = Logger(label: "holdfast.client", factory: { _ in SwiftLogNoOpLogHandler() })
+}

@@ -1,0 +1,54 @@
+import HoldfastPrimitives
+import Testing
+
+@testable import HoldfastOperations
+
+@Suite struct RestorePointTests {
+    /// Cuts a log with records at the indexes 2, 3, … that have these times.
+    private func cut(_ times: [Int64], until: Int64, checkpoint: UInt64? = nil, from first: UInt64 = 2) -> RestorePoint
+    {
+        let last = LogIndex(first + UInt64(times.count))
+        var cut = RestorePoint(
+            last: last, until: WallTime(milliseconds: until), checkpoint: checkpoint.map { LogIndex($0) })
+        for (offset, time) in times.enumerated() {
+            cut.take(LogIndex(first + UInt64(offset)), recordedAt: WallTime(milliseconds: time))
+        }
+        return cut
+    }
+
+    @Test(arguments: [
+        // In order: cuts at the first one that is too late.
+        ([10, 20, 30, 40], 20, UInt64(3), 2, 0), ([10, 20, 30, 40], 25, 3, 2, 0), ([10, 20], 9, 1, 2, 0),
+        ([10, 20], 20, 4, 0, 0), ([], 5, 2, 0, 0),
+        // One owner's clock was ahead: entries after its own that are in time are restored, and so are its own.
+        ([10, 3_610, 3_620, 30, 40, 50], 40, 6, 1, 2), ([3_610, 20, 3_630, 40], 25, 3, 2, 1),
+        ([10, Int64.max, 20], 30, 5, 0, 1),
+    ])
+    func `a shard comes back up to its last entry in time, and what is left out is counted`(
+        times: [Int64], until: Int64, through: UInt64, leftOut: Int, ahead: Int
+    ) {
+        let cut = cut(times, until: until)
+        #expect(cut.through == LogIndex(through) && cut.leftOut == leftOut && cut.ahead == ahead, "\(cut)")
+        #expect((cut.leftOutTimes != nil) == (leftOut > 0))
+    }
+
+    @Test(arguments: [
+        // The checkpoint's last record still exists.
+        ([50, 60, 70], UInt64(11), Int64(60)), ([50, 60, 55], 11, 55),
+        // It does not: the first record after it decides.
+        ([50, 60], 9, 50), ([60, 50], 9, 50),
+    ])
+    func `a trimmed shard comes back for every moment from its checkpoint on`(
+        times: [Int64], checkpoint: UInt64, earliest: Int64
+    ) {
+        let cut = cut(times, until: 1_000, checkpoint: checkpoint, from: 10)
+        #expect(cut.earliest == WallTime(milliseconds: earliest))
+        // A cut at that moment includes the checkpoint.
+        let first = self.cut(times, until: earliest, checkpoint: checkpoint, from: 10)
+        #expect(first.through >= LogIndex(checkpoint))
+    }
+
+    @Test func `a trimmed shard without a record tells no time`() {
+        #expect(cut([], until: 5, checkpoint: 9, from: 10).earliest == nil)
+    }
+}
