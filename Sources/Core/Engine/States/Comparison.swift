@@ -28,6 +28,8 @@ struct Comparison {
     fileprivate var remade: Set<[UInt8]> = []
 
     fileprivate mutating func end(isComplete: Bool = false, now: Instant) {
+        // States that differ after an unfinished rebuild are no reason for a quarantine.
+        if round!.isRemaking { remade = [] }
         if isComplete { (through, after, remade) = (round!.mark, [], []) }
         (round, at) = (nil, now)
     }
@@ -89,7 +91,8 @@ extension Engine {
     private func compare(_ replica: Replica) {
         let (mark, begun) = (replica.comparison.round!.mark, replica.comparison.round!.begun)
         guard replica.servingTerm != nil, mayServe(replica), now - begun < settings.comparisonPatience,
-            replica.checkpoints.written <= mark
+            // A rebuild takes checkpoints of its own.
+            replica.checkpoints.written <= mark || replica.comparison.round!.isRemaking
         else {
             return replica.comparison.end(now: now)
         }
@@ -117,6 +120,7 @@ extension Engine {
     func compared(_ group: GroupID, _ member: NodeID, _ response: Response) {
         guard let replica = replica(group), replica.comparison.round?.asked.remove(member) != nil else { return }
         if replica.comparison.round!.isRemaking {
+            guard case .document = response else { return replica.comparison.end(now: now) }
             guard replica.comparison.round!.asked.isEmpty else { return }
             // Compare again at once, to see whether the rebuild helped.
             replica.comparison.round = nil

@@ -37,8 +37,7 @@ extension Simulation {
 
     /// Like the journal's reader: uses the current replica of the group, and entries through `load.through`, which the
     /// engine knows to be committed and on disk.
-    func eventsRead(_ host: SimulatedHost, _ start: UInt64, _ load: EngineOutputs.HistoryLoad, _ event: Event) {
-        guard host.starts == start, !isHeld(host, event) else { return }
+    func eventsRead(_ host: SimulatedHost, _ load: JournalRead, _ history: EntityHistory) {
         let group = host.disk.groups[load.group]
         let entries = group?.entries ?? []
         if let group, !broken.contains(.skipChecksums), !group.isSound(0..<entries.count) { return damaged(host) }
@@ -47,8 +46,8 @@ extension Simulation {
                 "node \(host.node!) would answer a question for events of group \(load.group) through entry \(load.through), and its disk ends at "
                     + "\(group?.last.index ?? .zero)")
         }
-        let (after, limit) = (load.history.after, Int(load.history.limit))
-        let found = facts(load.history.entity, in: entries.prefix { $0.index <= load.through }).filter {
+        let (after, limit) = (history.after, Int(history.limit))
+        let found = facts(history.entity, in: entries.prefix { $0.index <= load.through }).filter {
             $0.revision > after
         }
         let page = EventPage(
@@ -59,7 +58,7 @@ extension Simulation {
                     recordedAt: fact.recordedAt)
             }, through: load.through, isLast: found.count < limit)
         guard let body = try? JSON.encode(page) else { return fail("events cannot be written as JSON") }
-        turn(host) { $0.historyLoaded(load.token, .document(body)) }
+        turn(host) { $0.readEnded(load.token, .document(body)) }
     }
 
     // MARK: The caller

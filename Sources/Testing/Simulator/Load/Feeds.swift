@@ -146,12 +146,9 @@ extension Simulation {
     }
 
     /// Like the journal's reader.
-    func feedRead(_ host: SimulatedHost, _ start: UInt64, _ load: EngineOutputs.ShardLoad, _ event: Event) {
-        guard host.starts == start, !isHeld(host, event) else { return }
-        if case .traces(let entity) = load.question.topic { return tracesRead(host, load, of: entity) }
-        guard case .events(let selection) = load.question.topic else { return }
+    func feedRead(_ host: SimulatedHost, _ load: JournalRead, _ selection: EventSelection) {
         guard let group = host.disk.groups[load.group] else {
-            return turn(host) { $0.historyLoaded(load.token, .failed(.overloadedForNow)) }
+            return turn(host) { $0.readEnded(load.token, .failed(.overloadedForNow)) }
         }
         if !broken.contains(.skipChecksums), !group.isSound(0..<group.entries.count) { return damaged(host) }
         let before = LogPlace(index: group.before.index, term: group.before.term)
@@ -170,10 +167,10 @@ extension Simulation {
             }
             page = walk.encodedPage(through: load.through)
         }
-        turn(host) { $0.historyLoaded(load.token, .document(page)) }
+        turn(host) { $0.readEnded(load.token, .document(page)) }
     }
 
-    private func tracesRead(_ host: SimulatedHost, _ load: EngineOutputs.ShardLoad, of entity: [UInt8]) {
+    func tracesRead(_ host: SimulatedHost, _ load: JournalRead, of entity: [UInt8]) {
         var traces = ShardMachine.Traces(
             through: load.through.rawValue, entries: [], keys: [],
             first: host.disk.groups[load.group]?.before.index.next ?? .zero)
@@ -185,7 +182,7 @@ extension Simulation {
         }
         traces.keys += host.disk.groups[load.group]?.tables.keys.keys.filter { $0.entity == entity }.map(\.key) ?? []
         guard let body = try? JSON.encode(traces) else { return }
-        turn(host) { $0.historyLoaded(load.token, .document(body)) }
+        turn(host) { $0.readEnded(load.token, .document(body)) }
     }
 
     /// Whether every reader has received all committed events.

@@ -42,14 +42,8 @@ extension Simulation {
         for load in outputs.entryLoads {
             post(.entries(host: host.number, start: host.starts, load), after: diskDelay())
         }
-        for load in outputs.inquiries {
-            post(.inquiry(host: host.number, start: host.starts, load), after: diskDelay())
-        }
-        for load in outputs.historyLoads {
-            post(.events(host: host.number, start: host.starts, load), after: diskDelay())
-        }
-        for load in outputs.shardLoads {
-            post(.feed(host: host.number, start: host.starts, load), after: diskDelay())
+        for read in outputs.reads {
+            post(.journalRead(host: host.number, start: host.starts, read), after: diskDelay())
         }
         for load in outputs.checkpointLoads {
             post(.checkpoint(host: host.number, start: host.starts, load), after: diskDelay())
@@ -228,13 +222,17 @@ extension Simulation {
         }
     }
 
-    func inquired(_ host: SimulatedHost, _ start: UInt64, _ load: EngineOutputs.InquiryLoad, _ event: Event) {
+    func journalRead(_ host: SimulatedHost, _ start: UInt64, _ read: JournalRead, _ event: Event) {
         guard host.starts == start, !isHeld(host, event) else { return }
-        guard case .states(let index, let after) = load.inquiry.question else {
-            return fail("nobody has asked for \(load.inquiry.question)")
+        switch read.subject {
+        case .history(let history): eventsRead(host, read, history)
+        case .feed(let selection): feedRead(host, read, selection)
+        case .traces(let entity): tracesRead(host, read, of: entity)
+        case .states(let index, let after):
+            let digests = host.disk.states(read.group, at: index, after: after)
+            turn(host) { $0.readEnded(read.token, .document(digests.encoded())) }
+        case .list, .entries, .digest, .checkpoint: fail("nobody has asked for \(read.subject)")
         }
-        let digests = host.disk.states(load.inquiry.group, at: index, after: after)
-        turn(host) { $0.inquiryAnswered(load.token, .document(digests.encoded())) }
     }
 
     func checkpointRead(_ host: SimulatedHost, _ start: UInt64, _ load: EngineOutputs.CheckpointLoad, _ event: Event) {

@@ -16,10 +16,8 @@ public final class Simulation {
         case process(host: Int, start: UInt64, (Simulation) -> Void)
         // Reads of the journal.
         case loaded(host: Int, start: UInt64, EngineOutputs.StateLoad, [LoadResult]?)
-        case events(host: Int, start: UInt64, EngineOutputs.HistoryLoad)
-        case feed(host: Int, start: UInt64, EngineOutputs.ShardLoad)
+        case journalRead(host: Int, start: UInt64, JournalRead)
         case entries(host: Int, start: UInt64, EngineOutputs.EntryLoad)
-        case inquiry(host: Int, start: UInt64, EngineOutputs.InquiryLoad)
         case checkpoint(host: Int, start: UInt64, EngineOutputs.CheckpointLoad)
         case arrival(host: Int, start: UInt64, CheckpointArrival)
     }
@@ -147,10 +145,8 @@ public final class Simulation {
         case .process(let host, let start, let action):
             if hosts[host].starts == start, hosts[host].isRunning, !isHeld(hosts[host], event) { action(self) }
         case .loaded(let host, let start, let load, let results): loaded(hosts[host], start, load, results, event)
-        case .events(let host, let start, let load): eventsRead(hosts[host], start, load, event)
-        case .feed(let host, let start, let load): feedRead(hosts[host], start, load, event)
+        case .journalRead(let host, let start, let read): journalRead(hosts[host], start, read, event)
         case .entries(let host, let start, let load): entriesRead(hosts[host], start, load, event)
-        case .inquiry(let host, let start, let load): inquired(hosts[host], start, load, event)
         case .checkpoint(let host, let start, let load): checkpointRead(hosts[host], start, load, event)
         case .arrival(let host, let start, let arrival): verified(hosts[host], start, arrival, event)
         }
