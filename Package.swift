@@ -50,47 +50,29 @@ let package = Package(
             name: "HoldfastPrimitives", path: "Sources/Core/Primitives",
             // Release builds cannot break the protocol's rules (`BrokenRules`), except in the simulator.
             swiftSettings: Context.environment["HOLDFAST_MUTATIONS"] == nil ? [] : [.define("MUTATIONS")]),
-        .target(name: "HoldfastJSON", path: "Sources/Core/JSON"),
-        .target(
-            name: "HoldfastEntities", dependencies: ["HoldfastPrimitives", "HoldfastJSON"],
-            path: "Sources/Core/Entities"),
-        .target(name: "HoldfastRaft", dependencies: ["HoldfastPrimitives", .dequeModule], path: "Sources/Core/Raft"),
-        .target(
-            name: "HoldfastDirectory", dependencies: ["HoldfastPrimitives", "HoldfastJSON"],
-            path: "Sources/Core/Directory"),
-        .target(
-            name: "HoldfastProtocol",
-            dependencies: ["HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory"],
-            path: "Sources/Core/Protocol"),
-        .target(
-            name: "HoldfastSchemas", dependencies: ["HoldfastJSON", "HoldfastEntities"], path: "Sources/Core/Schemas"),
-        .target(
-            name: "HoldfastShards",
-            dependencies: [
+        .module("Core/JSON"),
+        .module("Core/Entities", ["HoldfastPrimitives", "HoldfastJSON"]),
+        .module("Core/Raft", ["HoldfastPrimitives", .dequeModule]),
+        .module("Core/Directory", ["HoldfastPrimitives", "HoldfastJSON"]),
+        .module(
+            "Core/Protocol",
+            ["HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", .dequeModule]),
+        .module("Core/Schemas", ["HoldfastJSON", "HoldfastEntities"]),
+        .module(
+            "Core/Shards",
+            [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", .dequeModule,
                 .product(name: "HeapModule", package: "swift-collections"),
-            ],
-            path: "Sources/Core/Shards"),
-        .target(
-            name: "HoldfastEngine",
-            dependencies: [
+            ]),
+        .module(
+            "Core/Engine",
+            [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastRaft", "HoldfastDirectory",
                 "HoldfastShards", "HoldfastProtocol", .dequeModule,
-            ], path: "Sources/Core/Engine"),
-        .target(
-            name: "HoldfastRequests",
-            dependencies: ["HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastProtocol", .dequeModule],
-            path: "Sources/Core/Requests"),
+            ]),
 
-        .target(
-            name: "HoldfastLinearizability", dependencies: ["HoldfastPrimitives", "HoldfastJSON"],
-            path: "Sources/Testing/Linearizability"),
-        .target(
-            name: "HoldfastSimulator",
-            dependencies: [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastRaft", "HoldfastDirectory",
-                "HoldfastShards", "HoldfastEngine", "HoldfastRequests", "HoldfastLinearizability",
-            ], path: "Sources/Testing/Simulator"),
+        .module("Testing/Linearizability", ["HoldfastPrimitives", "HoldfastJSON"]),
+        .module("Testing/Simulator", core("HoldfastLinearizability")),
 
         // The shells: disk and network. They do not import each other.
         .systemLibrary(
@@ -103,64 +85,44 @@ let package = Package(
                 .embedInCode("V0004_details.sql"), .embedInCode("V0005_versions.sql"),
                 .embedInCode("V0006_schedules.sql"), .embedInCode("views.sql"),
             ]),
-        .target(
-            name: "HoldfastJournal",
-            dependencies: [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastRaft", "HoldfastShards",
-                "HoldfastEngine", "CHoldfastSQLite", "HoldfastMigrations", .logging,
-            ], path: "Sources/Shells/Journal"),
-        .target(
-            name: "HoldfastTransport", dependencies: ["HoldfastPrimitives", .nioCore, .nioPosix, .nioSSL, .logging],
-            path: "Sources/Shells/Transport"),
+        .module("Shells/Journal", core("CHoldfastSQLite", "HoldfastMigrations", .logging)),
+        .module("Shells/Transport", ["HoldfastPrimitives", .nioCore, .nioPosix, .nioSSL, .logging]),
 
         // Composition. The client needs neither disk nor Raft.
-        .target(
-            name: "HoldfastClient",
-            dependencies: [
+        .module(
+            "Nodes/Client",
+            [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", "HoldfastProtocol",
-                "HoldfastRequests", "HoldfastTransport", .nioCore, .nioPosix, .logging, .tracing,
-            ], path: "Sources/Nodes/Client"),
+                "HoldfastTransport", .nioCore, .nioPosix, .logging, .tracing,
+            ]),
         .target(name: "CHoldfastFork", path: "Sources/Nodes/Fork"),
-        .target(
-            name: "HoldfastNode",
-            dependencies: [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastRaft", "HoldfastDirectory",
-                "HoldfastShards", "HoldfastEngine", "HoldfastJournal", "HoldfastTransport", "HoldfastClient",
-                "CHoldfastFork", .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing,
-            ], path: "Sources/Nodes/Node"),
-        .target(name: "HoldfastTelemetry", dependencies: [.coreMetrics], path: "Sources/Shells/Telemetry"),
-        .target(
-            name: "HoldfastGateway",
-            dependencies: [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastShards", "HoldfastEngine",
-                "HoldfastProtocol", "HoldfastTransport", "HoldfastNode", "HoldfastTelemetry", "HoldfastDirectory",
-                "HoldfastSchemas", .httpTypes, .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing,
-            ], path: "Sources/Nodes/Gateway",
+        .module(
+            "Nodes/Node",
+            core(
+                "HoldfastJournal", "HoldfastTransport", "HoldfastClient", "CHoldfastFork", .nioCore, .nioPosix,
+                .logging, .serviceLifecycle, .tracing)),
+        .module(
+            "Nodes/Gateway",
+            core(
+                "HoldfastTransport", "HoldfastNode", "HoldfastSchemas", .coreMetrics, .httpTypes, .nioCore, .nioPosix,
+                .logging, .serviceLifecycle, .tracing),
             resources: [.embedInCode("Dashboard/dashboard.html")]),
         // Operations on journals and backups, for the command line and for Swift.
-        .target(
-            name: "HoldfastOperations",
-            dependencies: [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastRaft", "HoldfastDirectory",
-                "HoldfastShards", "HoldfastEngine", "HoldfastJournal", "HoldfastNode", "HoldfastProcesses",
-                "HoldfastProtocol", .logging,
-            ], path: "Sources/Nodes/Operations"),
-        .target(
-            name: "HoldfastCertificates",
-            dependencies: [
+        .module("Nodes/Operations", core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses", .logging)),
+        .module(
+            "Nodes/Certificates",
+            [
                 .crypto, .product(name: "SwiftASN1", package: "swift-asn1"),
                 .product(name: "X509", package: "swift-certificates"),
-            ], path: "Sources/Nodes/Certificates"),
-        .target(name: "Holdfast", dependencies: ["HoldfastClient", "HoldfastNode"], path: "Sources/API/Holdfast"),
+            ]),
+        .module("API/Holdfast", ["HoldfastClient", "HoldfastNode"]),
         // Runs and ends child processes.
-        .target(name: "HoldfastProcesses", path: "Sources/Shells/Processes"),
-        .target(
-            name: "HoldfastCrashTesting",
-            dependencies: [
-                "HoldfastProcesses", "HoldfastNode", "HoldfastJournal", "HoldfastEntities", "HoldfastPrimitives",
-                "HoldfastJSON", "HoldfastDirectory", "HoldfastEngine", "HoldfastShards", "HoldfastLinearizability",
-                "CHoldfastSQLite", .logging,
-            ], path: "Sources/Testing/CrashTesting"),
+        .module("Shells/Processes"),
+        .module(
+            "Testing/CrashTesting",
+            core(
+                "HoldfastProcesses", "HoldfastNode", "HoldfastJournal", "HoldfastLinearizability", "CHoldfastSQLite",
+                .logging)),
         // The files that `holdfast init` writes. The entity and its tests are compiled and run here as well.
         .target(
             name: "HoldfastStarter", path: "Sources/Programs/Starter", sources: ["Starter.swift"],
@@ -168,38 +130,28 @@ let package = Package(
                 "Container.txt", "Manifest.txt", "Program.swift", "Readme.txt", "Stock.swift", "StockFaultTests.swift",
                 "StockTests.swift", "compose.yaml", "try.sh",
             ].map { .embedInCode("Package/\($0)") } + [.embedInCode("stock.schema.json")]),
-        // What `client` prints: a program's types in other languages, and the code that all clients share.
-        .target(
-            name: "HoldfastClientWriter", dependencies: ["HoldfastEntities", "HoldfastJSON", "HoldfastSchemas"],
-            path: "Sources/Programs/ClientWriter",
-            resources: [.embedInCode("Runtime/client.py"), .embedInCode("Runtime/client.ts")]),
         // The command line, and the programs that use it: `holdfast`, applications and the examples.
-        .target(
-            name: "HoldfastCLI",
-            dependencies: [
-                "HoldfastProcesses", "HoldfastClientWriter", "HoldfastStarter", "HoldfastCrashTesting", "Holdfast",
-                "HoldfastNode", "HoldfastOperations", "HoldfastGateway", "HoldfastTelemetry", "HoldfastJournal",
-                "HoldfastEntities", "HoldfastPrimitives", "HoldfastJSON", "HoldfastDirectory", "HoldfastShards",
-                "HoldfastRaft", "HoldfastEngine", "HoldfastLinearizability", "HoldfastSimulator", "HoldfastProtocol",
-                .argumentParser, .product(name: "Yams", package: "Yams"),
-                .coreMetrics, .logging,
-                .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-            ], path: "Sources/Programs/CLI"),
+        .module(
+            "Programs/CLI",
+            core(
+                "HoldfastProcesses", "HoldfastSchemas", "HoldfastStarter", "HoldfastCrashTesting", "Holdfast",
+                "HoldfastNode", "HoldfastOperations", "HoldfastGateway", "HoldfastJournal", "HoldfastLinearizability",
+                "HoldfastSimulator", .argumentParser, .product(name: "Yams", package: "Yams"), .coreMetrics, .logging,
+                .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle")),
+            resources: [.embedInCode("TypedClients/Runtime/client.py"), .embedInCode("TypedClients/Runtime/client.ts")]),
 
         .executableTarget(
             name: "HoldfastBinary",
             dependencies: ["HoldfastCLI", "HoldfastCertificates", "HoldfastOperations", .argumentParser],
             path: "Sources/Programs/Holdfast"),
-        .target(
-            name: "HoldfastCommands", dependencies: ["HoldfastCLI", "Holdfast", .serviceLifecycle],
-            path: "Sources/API/HoldfastCommands"),
+        .module("API/HoldfastCommands", ["HoldfastCLI", "Holdfast", .serviceLifecycle]),
         // Applications can copy Examples, with its imports. ExampleRuns demonstrates and tests it with real processes.
         .executableTarget(
             name: "HoldfastExamples",
             dependencies: [
                 "Holdfast", "HoldfastCLI", "HoldfastCommands", "HoldfastOperations", "HoldfastProcesses",
                 "HoldfastReadModels", "HoldfastTesting", "HoldfastWebhooks", .argumentParser, .logging,
-            ], path: "Sources/Programs", exclude: ["CLI", "ClientWriter", "Holdfast", "Macros", "Starter"],
+            ], path: "Sources/Programs", exclude: ["CLI", "Holdfast", "Macros", "Starter"],
             sources: ["ExampleRuns", "Examples"]),
 
         // Generates an entity's names, lists and coding. Only packages that import it build swift-syntax.
@@ -210,53 +162,36 @@ let package = Package(
                 .product(name: "SwiftSyntaxMacros", package: "swift-syntax"),
             ],
             path: "Sources/Programs/Macros"),
-        .target(
-            name: "HoldfastMacros", dependencies: ["HoldfastClient", "HoldfastMacroPlugin"],
-            path: "Sources/API/HoldfastMacros"),
+        .module("API/HoldfastMacros", ["HoldfastClient", "HoldfastMacroPlugin"]),
 
-        .target(name: "HoldfastHTTP", dependencies: ["HoldfastGateway"], path: "Sources/API/HoldfastHTTP"),
+        .module("API/HoldfastHTTP", ["HoldfastGateway"]),
         // Effects as HTTP requests. Only packages that import it build its HTTP client.
-        .target(
-            name: "HoldfastWebhooks",
-            dependencies: [
+        .module(
+            "API/HoldfastWebhooks",
+            [
                 "HoldfastNode", "HoldfastJSON", .product(name: "AsyncHTTPClient", package: "async-http-client"),
                 .crypto, .nioCore, .product(name: "NIOHTTP1", package: "swift-nio"),
-            ],
-            path: "Sources/API/HoldfastWebhooks"),
+            ]),
 
         // Read models in SQLite. Only packages that import it build GRDB.
-        .target(
-            name: "HoldfastReadModels",
-            dependencies: [
-                "HoldfastEngine", "HoldfastEntities", "HoldfastNode", "HoldfastPrimitives",
-                .product(name: "GRDB", package: "GRDB.swift"), .logging,
-                .serviceLifecycle,
-            ], path: "Sources/API/HoldfastReadModels"),
+        .module(
+            "API/HoldfastReadModels",
+            core("HoldfastNode", .product(name: "GRDB", package: "GRDB.swift"), .logging, .serviceLifecycle)),
         // Read models in PostgreSQL, whose client library is loaded at run time.
-        .target(
-            name: "HoldfastPostgreSQL",
-            dependencies: [
-                "HoldfastEngine", "HoldfastEntities", "HoldfastNode", "HoldfastPrimitives", .logging, .serviceLifecycle,
-            ], path: "Sources/API/HoldfastPostgreSQL"),
+        .module("API/HoldfastPostgreSQL", core("HoldfastNode", .logging, .serviceLifecycle)),
 
         // For applications' tests.
-        .target(
-            name: "HoldfastTesting",
-            dependencies: [
-                "HoldfastCrashTesting", "HoldfastDirectory", "HoldfastEngine", "HoldfastEntities", "HoldfastJSON",
-                "HoldfastNode", "HoldfastPrimitives", "HoldfastProcesses", "HoldfastSchemas", "HoldfastShards",
-                "HoldfastSimulator", .logging,
-            ], path: "Sources/API/HoldfastTesting"),
+        .module(
+            "API/HoldfastTesting",
+            core(
+                "HoldfastCrashTesting", "HoldfastNode", "HoldfastProcesses", "HoldfastSchemas", "HoldfastSimulator",
+                .logging)),
 
         // The simulator without the command line, for tools/simulate.
         .executableTarget(name: "SimulatorRuns", dependencies: ["HoldfastSimulator"], path: "tools/simulator"),
         // The operations whose instructions tools/bench-guard counts.
         .executableTarget(
-            name: "FixedWork",
-            dependencies: [
-                "HoldfastDirectory", "HoldfastEngine", "HoldfastEntities", "HoldfastJSON", "HoldfastJournal",
-                "HoldfastPrimitives", "HoldfastShards",
-            ], path: "tools/bench/FixedWork"),
+            name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/bench/FixedWork"),
 
         // The disk and SQLite alone, for tools/bench-peers.
         .executableTarget(
@@ -272,12 +207,12 @@ let package = Package(
         .testTarget(name: "PrimitivesTests", dependencies: ["HoldfastPrimitives"]),
         .testTarget(name: "JSONTests", dependencies: ["HoldfastJSON"]),
         .testTarget(name: "EntitiesTests", dependencies: ["HoldfastEntities"]),
-        .testTarget(name: "ConsensusTests", dependencies: ["HoldfastRaft", "Transcripts"], exclude: ["Transcripts"]),
+        .testTarget(name: "RaftTests", dependencies: ["HoldfastRaft", "Transcripts"], exclude: ["Transcripts"]),
         .testTarget(
             name: "DirectoryTests", dependencies: ["HoldfastDirectory", "Transcripts"], exclude: ["Transcripts"]),
         .testTarget(name: "ShardsTests", dependencies: ["HoldfastShards", "Transcripts"], exclude: ["Transcripts"]),
         .testTarget(name: "EngineTests", dependencies: ["HoldfastEngine", "Transcripts"], exclude: ["Transcripts"]),
-        .testTarget(name: "RequestsTests", dependencies: ["HoldfastRequests", "HoldfastEngine"]),
+        .testTarget(name: "ProtocolTests", dependencies: ["HoldfastEngine"]),
         // A simulated disk for the journal's tests, with errors and power cuts.
         .target(name: "CFaultyDisk", path: "Tests/Support/CFaultyDisk", linkerSettings: [.linkedLibrary("sqlite3")]),
         .testTarget(name: "JournalTests", dependencies: ["HoldfastJournal", "CFaultyDisk"], exclude: ["Golden"]),
@@ -287,7 +222,6 @@ let package = Package(
         .testTarget(name: "LinearizabilityTests", dependencies: ["HoldfastLinearizability"]),
         .testTarget(name: "OperationsTests", dependencies: ["HoldfastOperations"]),
         .testTarget(name: "ProcessesTests", dependencies: ["HoldfastProcesses"]),
-        .testTarget(name: "TelemetryTests", dependencies: ["HoldfastTelemetry"]),
         .testTarget(
             name: "GatewayTests",
             dependencies: [
@@ -324,17 +258,12 @@ let package = Package(
         .testTarget(
             name: "EndToEndTests",
             dependencies: ["HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "FragileNode", "Transcripts"],
-            path: "Tests/EndToEnd", exclude: ["Transcripts"]),
+            path: "Tests/EndToEnd", exclude: ["Golden", "Transcripts"]),
     ]
 )
 
 /// Shared by the decoders' tests and the fuzzer.
-let decoders: [Target.Dependency] = [
-    "HoldfastRaft", "HoldfastDirectory", "HoldfastEngine", "HoldfastEntities", "HoldfastJSON", "HoldfastJournal",
-    "HoldfastPrimitives", "HoldfastShards", "HoldfastTransport",
-    "HoldfastGateway", .httpTypes,
-    .nioCore,
-]
+let decoders: [Target.Dependency] = core("HoldfastJournal", "HoldfastGateway", .httpTypes, .nioCore)
 // The same folder is a test suite and, for tools/fuzz, a program with libFuzzer.
 if Context.environment["HOLDFAST_FUZZ"] == nil {
     package.targets.append(
@@ -394,4 +323,20 @@ extension Target.Dependency {
     static let nioSSL: Self = .product(name: "NIOSSL", package: "swift-nio-ssl")
     static let serviceLifecycle: Self = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
     static let tracing: Self = .product(name: "Tracing", package: "swift-distributed-tracing")
+}
+
+extension Target {
+    /// The module in a folder of `Sources`, named as the folder with the prefix `Holdfast`.
+    static func module(_ folder: String, _ dependencies: [Dependency] = [], resources: [Resource]? = nil) -> Target {
+        let name = String(folder.split(separator: "/")[1])
+        return .target(
+            name: name.hasPrefix("Holdfast") ? name : "Holdfast" + name, dependencies: dependencies,
+            path: "Sources/" + folder, resources: resources)
+    }
+}
+
+/// The engine and what it is made of, and more. tools/check-imports says which of them a folder may import.
+func core(_ others: Target.Dependency...) -> [Target.Dependency] {
+    ["Primitives", "JSON", "Entities", "Raft", "Directory", "Protocol", "Shards", "Engine"]
+        .map { .target(name: "Holdfast" + $0) } + others
 }

@@ -1,7 +1,7 @@
 import HoldfastEntities
 import Testing
 
-@testable import HoldfastClientWriter
+@testable import HoldfastCLI
 
 /// A kind's name must not hide a name that the generated client needs.
 @Suite struct ClientNameTests {

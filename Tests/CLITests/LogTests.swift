@@ -10,9 +10,9 @@ import Testing
 
     @Test func `an event is one line with its data sorted`() {
         let line = LineLogHandler.line(
-            time, .info, "The journal is open.", ["path": "data/1", "groups": "11", "error": "no such file"])
+            time, .info, "the journal is open", ["path": "data/1", "groups": "11", "error": "no such file"])
         #expect(
-            line == #"2026-03-01T12:00:00.125Z INFO    The journal is open. error="no such file" groups=11 path=data/1"#
+            line == #"2026-03-01T12:00:00.125Z INFO    the journal is open error="no such file" groups=11 path=data/1"#
         )
     }
 

@@ -2,7 +2,7 @@ import Foundation
 import HoldfastEntities
 import Testing
 
-@testable import HoldfastClientWriter
+@testable import HoldfastCLI
 
 /// Names and values that other languages cannot express directly. `Tests/EndToEnd/ClientTests.swift` runs the clients
 /// against a node.

@@ -111,7 +111,7 @@ extension ClusterModel {
     /// What the group's leader does with an order.
     mutating func carryOut(_ order: GroupOrder) {
         guard let offset = groups.firstIndex(where: { $0.group == order.group }), let report = groups[offset].report,
-            isAlive(report.leader), order.verdict(at: report, isAlive: isAlive) == .obey
+            isAlive(report.leader), order.validity(at: report, isAlive: isAlive) == .obey
         else { return }
         let before = groups[offset]
         if case .transfer(let node) = order.action {

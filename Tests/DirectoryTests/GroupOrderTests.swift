@@ -14,64 +14,65 @@ struct GroupOrderTests {
             group: GroupID(7), leader: NodeID(1), term: Term(3), configurationIndex: LogIndex(20), action: action)
     }
 
-    func verdict(
+    func validity(
         _ action: GroupOrder.Action, dead: [NodeID] = [], _ change: (inout GroupReport) -> Void = { _ in }
-    ) -> GroupOrder.Verdict {
+    ) -> GroupOrder.Validity {
         var report = report
         change(&report)
-        return order(action).verdict(at: report, isAlive: { !dead.contains($0) })
+        return order(action).validity(at: report, isAlive: { !dead.contains($0) })
     }
 
     @Test("An order of another term, configuration, leader or group, or amid a change, does nothing")
     func stale() {
         let action = GroupOrder.Action.remove(node: NodeID(3), keeping: 2)
-        #expect(verdict(action) == .obey)
-        #expect(verdict(action) { $0.term = Term(4) } == .stale)
-        #expect(verdict(action) { $0.configurationIndex = LogIndex(21) } == .stale)
-        #expect(verdict(action) { $0.leader = NodeID(2) } == .stale)
-        #expect(verdict(action) { $0.group = GroupID(8) } == .stale)
-        #expect(verdict(action) { $0.isSettled = false } == .stale)
+        #expect(validity(action) == .obey)
+        #expect(validity(action) { $0.term = Term(4) } == .stale)
+        #expect(validity(action) { $0.configurationIndex = LogIndex(21) } == .stale)
+        #expect(validity(action) { $0.leader = NodeID(2) } == .stale)
+        #expect(validity(action) { $0.group = GroupID(8) } == .stale)
+        #expect(validity(action) { $0.isSettled = false } == .stale)
     }
 
     @Test("What is done already is stale")
     func done() {
-        #expect(verdict(.addLearner(node: NodeID(4))) == .stale)
-        #expect(verdict(.addLearner(node: NodeID(2))) == .stale)
-        #expect(verdict(.addLearner(node: NodeID(5))) == .obey)
-        #expect(verdict(.promote(node: NodeID(2))) == .stale)
-        #expect(verdict(.promote(node: NodeID(5))) == .stale)
-        #expect(verdict(.remove(node: NodeID(5), keeping: 2)) == .stale)
-        #expect(verdict(.transfer(to: NodeID(1))) == .stale)
-        #expect(verdict(.transfer(to: NodeID(4))) == .stale)
+        #expect(validity(.addLearner(node: NodeID(4))) == .stale)
+        #expect(validity(.addLearner(node: NodeID(2))) == .stale)
+        #expect(validity(.addLearner(node: NodeID(5))) == .obey)
+        #expect(validity(.promote(node: NodeID(2))) == .stale)
+        #expect(validity(.promote(node: NodeID(5))) == .stale)
+        #expect(validity(.remove(node: NodeID(5), keeping: 2)) == .stale)
+        #expect(validity(.transfer(to: NodeID(1))) == .stale)
+        #expect(validity(.transfer(to: NodeID(4))) == .stale)
     }
 
     @Test("A learner votes only when it is alive and caught up")
     func promote() {
-        #expect(verdict(.promote(node: NodeID(4))) == .obey)
-        #expect(verdict(.promote(node: NodeID(4)), dead: nodes(4)) == .unsafe)
-        #expect(verdict(.promote(node: NodeID(4))) { $0.caughtUp = nodes(1, 2, 3) } == .unsafe)
+        #expect(validity(.promote(node: NodeID(4))) == .obey)
+        #expect(validity(.promote(node: NodeID(4)), dead: nodes(4)) == .unsafe)
+        #expect(validity(.promote(node: NodeID(4))) { $0.caughtUp = nodes(1, 2, 3) } == .unsafe)
         // It makes four voters: with one of them dead there is a majority, with two dead there is none.
-        #expect(verdict(.promote(node: NodeID(4)), dead: nodes(2)) == .obey)
-        #expect(verdict(.promote(node: NodeID(4)), dead: nodes(2, 3)) == .unsafe)
+        #expect(validity(.promote(node: NodeID(4)), dead: nodes(2)) == .obey)
+        #expect(validity(.promote(node: NodeID(4)), dead: nodes(2, 3)) == .unsafe)
     }
 
     @Test("A voter goes only if enough others are alive and caught up, and a majority of those that remain")
     func remove() {
-        #expect(verdict(.remove(node: NodeID(3), keeping: 3)) == .unsafe)
-        #expect(verdict(.remove(node: NodeID(3), keeping: 2), dead: nodes(3)) == .obey)
-        #expect(verdict(.remove(node: NodeID(3), keeping: 2), dead: nodes(2)) == .unsafe)
-        #expect(verdict(.remove(node: NodeID(3), keeping: 2)) { $0.caughtUp = nodes(1, 3, 4) } == .unsafe)
+        #expect(validity(.remove(node: NodeID(3), keeping: 3)) == .unsafe)
+        #expect(validity(.remove(node: NodeID(3), keeping: 2), dead: nodes(3)) == .obey)
+        #expect(validity(.remove(node: NodeID(3), keeping: 2), dead: nodes(2)) == .unsafe)
+        #expect(validity(.remove(node: NodeID(3), keeping: 2)) { $0.caughtUp = nodes(1, 3, 4) } == .unsafe)
         // Whatever the order says, one of two is not a majority.
-        #expect(verdict(.remove(node: NodeID(3), keeping: 0), dead: nodes(2)) == .unsafe)
-        #expect(verdict(.remove(node: NodeID(1), keeping: 2)) == .unsafe, "the leader hands over first")
+        #expect(validity(.remove(node: NodeID(3), keeping: 0), dead: nodes(2)) == .unsafe)
+        #expect(validity(.remove(node: NodeID(1), keeping: 2)) == .unsafe, "the leader hands over first")
         #expect(
-            verdict(.remove(node: NodeID(4), keeping: 0), dead: nodes(2, 3, 4)) == .obey, "a learner votes for nothing")
+            validity(.remove(node: NodeID(4), keeping: 0), dead: nodes(2, 3, 4)) == .obey, "a learner votes for nothing"
+        )
     }
 
     @Test("Leadership goes to a voter that is alive and caught up")
     func transfer() {
-        #expect(verdict(.transfer(to: NodeID(2))) == .obey)
-        #expect(verdict(.transfer(to: NodeID(2)), dead: nodes(2)) == .unsafe)
-        #expect(verdict(.transfer(to: NodeID(2))) { $0.caughtUp = nodes(1, 3) } == .unsafe)
+        #expect(validity(.transfer(to: NodeID(2))) == .obey)
+        #expect(validity(.transfer(to: NodeID(2)), dead: nodes(2)) == .unsafe)
+        #expect(validity(.transfer(to: NodeID(2))) { $0.caughtUp = nodes(1, 3) } == .unsafe)
     }
 }

@@ -58,7 +58,7 @@ extension EndToEnd {
                             executable: Stage.executable, data: "\(folder)/\(node)", port: try FreePorts.pick(1)[0],
                             logFile: log))
                     let isOpen = await waitUntil(within: .seconds(30)) {
-                        (try? String(contentsOfFile: log, encoding: .utf8))?.contains("The journal is open") ?? false
+                        (try? String(contentsOfFile: log, encoding: .utf8))?.contains("the journal is open") ?? false
                     }
                     #expect(isOpen, "\(node)")
                 }

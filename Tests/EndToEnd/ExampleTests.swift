@@ -123,7 +123,7 @@ extension EndToEnd {
                 launch.environment["HOLDFAST_EXAMPLES_WEBHOOK"] =
                     "http://127.0.0.1:\(try FreePorts.pick(1)[0])/receipts"
                 let node = try await stage.start(launch)
-                func run(_ words: String...) async throws -> (exit: HoldfastCLI.ExitStatus?, output: String) {
+                func run(_ words: String...) async throws -> (exit: HoldfastProcesses.ExitStatus?, output: String) {
                     var call = ChildProcess.Launch(
                         executable: launch.executable, arguments: words + ["--connect", node.address],
                         errorFile: "\(stage.folder)/words.err")

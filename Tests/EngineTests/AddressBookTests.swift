@@ -65,8 +65,8 @@ extension AddressBookTests {
         let node = try LoneNode()
         node.turn { $0.learnPeers([EngineOutputs.PeerAddress(node: NodeID(2), address: "b:1")]) }
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 3) }
-        #expect(node.engine.standing.peersConnected == 1)
+        #expect(node.engine.health.peersConnected == 1)
         node.turn { $0.learnPeers([]) }
-        #expect(node.engine.standing.peersConnected == 0)
+        #expect(node.engine.health.peersConnected == 0)
     }
 }

@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 import Transcripts
 

@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastShards
 import Testing
 
@@ -36,7 +37,7 @@ import Testing
         let node = try LoneNode()
         let before = node.ask(try increment())
         #expect(index(node.responses[before]) != nil)
-        let point: CutPoint = try node.document(node.ask(hold(7)))
+        let point: FencePoint = try node.document(node.ask(hold(7)))
         #expect(point.index == index(node.responses[before]))
         let waiting = node.ask(try increment())
         #expect(node.responses[waiting] == nil)
@@ -49,7 +50,7 @@ import Testing
         node.trialsTakeTime = true
         let tried = node.ask(try increment(.afterLoss, key: "k"))
         #expect(node.onTrial == 1)
-        let point: CutPoint = try node.document(node.ask(hold(7)))
+        let point: FencePoint = try node.document(node.ask(hold(7)))
         node.endTrial()
         #expect(node.responses[tried] == nil)
         #expect(try node.document(node.ask(release(7))) == point)
@@ -61,7 +62,7 @@ import Testing
     @Test func `a command that would be tried while the shard is held is tried after it`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
-        let point: CutPoint = try node.document(node.ask(hold(7)))
+        let point: FencePoint = try node.document(node.ask(hold(7)))
         let tried = node.ask(try increment(.afterLoss, key: "k"))
         #expect(node.onTrial == nil)
         #expect(try node.document(node.ask(release(7))) == point)
@@ -72,7 +73,7 @@ import Testing
 
     @Test func `a hold ends by itself, and then it cannot be released`() throws {
         let node = try LoneNode()
-        let point: CutPoint = try node.document(node.ask(hold(7, 200)))
+        let point: FencePoint = try node.document(node.ask(hold(7, 200)))
         let waiting = node.ask(try increment())
         try node.pass(.milliseconds(500)) { node.responses[waiting] != nil }
         #expect(index(node.responses[waiting]) == point.index.next)
@@ -85,7 +86,7 @@ import Testing
 
     @Test func `one cut at a time`() throws {
         let node = try LoneNode()
-        let point: CutPoint = try node.document(node.ask(hold(7)))
+        let point: FencePoint = try node.document(node.ask(hold(7)))
         let other = node.ask(hold(8))
         guard case .failed? = node.responses[other] else {
             return #expect(Bool(false), "\(String(describing: node.responses[other]))")

@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastShards
 import Testing
 

@@ -2,6 +2,7 @@ import HoldfastDirectory
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastShards
 import Testing
 

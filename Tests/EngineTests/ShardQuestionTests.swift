@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastEngine
@@ -17,7 +18,7 @@ import Testing
         ShardQuestion(
             kind: "counter", shard: 0,
             topic: .events(
-                EventSelection(start: .after(LogPlace(index: LogIndex(5), term: Term(3), passed: 2)), limit: 1))),
+                EventSelection(start: .after(LogCursor(index: LogIndex(5), term: Term(3), passed: 2)), limit: 1))),
     ]
 
     @Test func `are read as they were written, and refused when cut short`() throws {
@@ -34,7 +35,7 @@ import Testing
     }
 
     @Test func `a page of events is read as it was written, and refused when cut short`() throws {
-        let place = LogPlace(index: LogIndex(5), term: Term(3), passed: 1)
+        let place = LogCursor(index: LogIndex(5), term: Term(3), passed: 1)
         let event = FeedEvent(
             entity: [97], revision: 4, place: place, event: Array("{}".utf8), requestKey: nil, caller: "alice",
             recordedAt: WallTime(milliseconds: -1))

@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastShards
 import Testing
 
@@ -25,10 +26,10 @@ import Testing
         return try #require(found)
     }
 
-    private func passOn(_ request: Request, at node: LoneNode) -> Pending {
+    private func passOn(_ request: Request, at node: LoneNode) -> OpenRequest {
         // As `admit` counts it.
         _ = node.engine.admission.enter(bytes: 0, countMax: .max, bytesMax: .max)
-        return Pending(request: request, origin: .local(99), hops: 0, arrived: node.engine.now)
+        return OpenRequest(request: request, origin: .local(99), hops: 0, arrived: node.engine.now)
     }
 
     @Test func `a key that was passed on to a process which then ended is tried with care, here or at the next owner`()
@@ -192,7 +193,7 @@ import Testing
         node.trialsTakeTime = true
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
         var frame = ByteWriter(reserving: 64)
-        frame.write(PeerMessage.word(.started(last: try execution(query()))))
+        frame.write(PeerMessage.crashNotice(.started(last: try execution(query()))))
         try node.engine.received(frame.bytes, from: NodeID(2))
         _ = node.ask(query())
         #expect(node.onTrial == 1)
@@ -213,7 +214,7 @@ import Testing
         node.endTrial()
         node.turn { $0.peerConnected(NodeID(2), startCounter: 2, version: 2) }
         var frame = ByteWriter(reserving: 64)
-        frame.write(PeerMessage.word(.started(last: nil)))
+        frame.write(PeerMessage.crashNotice(.started(last: nil)))
         try node.engine.received(frame.bytes, from: NodeID(2))
         _ = node.ask(query("other", .first, .local))
         #expect(node.onTrial == nil)
@@ -239,7 +240,7 @@ import Testing
         node.trialsTakeTime = true
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
         var frame = ByteWriter(reserving: 64)
-        frame.write(PeerMessage.word(.leaving))
+        frame.write(PeerMessage.crashNotice(.leaving))
         try node.engine.received(frame.bytes, from: NodeID(2))
         node.turn { $0.peerDisconnected(NodeID(2)) }
         _ = node.ask(query("balance", .first, .local))

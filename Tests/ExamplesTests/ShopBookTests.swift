@@ -13,7 +13,7 @@ import Testing
     private func record(_ id: String, _ event: String, isOwn: Bool = false) -> EntryRecord {
         let request: RequestID =
             isOwn
-            ? .session(SessionRequest(client: 1, opened: SessionRequest.laneOpened, number: 1, acknowledgedBelow: 0))
+            ? .session(SessionRequest(client: 1, opened: SessionRequest.channelEpoch, number: 1, acknowledgedBelow: 0))
             : .key(Array("k".utf8))
         return EntryRecord(
             entity: Array(id.utf8), firstRevision: 1, events: Array("[\(event)]".utf8), request: request,

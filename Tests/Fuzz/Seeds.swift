@@ -1,6 +1,7 @@
 import HoldfastDirectory
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 import NIOCore
@@ -126,7 +127,7 @@ extension FuzzTarget {
             voters: [NodeID(1), NodeID(2)], learners: [NodeID(3)], caughtUp: [NodeID(2)], commit: LogIndex(9))
         return messages.map { .raft(GroupID(4), $0) } + [
             .pulse(isImpaired: true), .forward(id: 5, hops: 1, requests[0]), .reply(id: 5, responses[0]),
-            .report([GroupStanding(report: report, behind: [])]), order(.addLearner(node: NodeID(3))),
+            .report([LeaderReport(report: report, behind: [])]), order(.addLearner(node: NodeID(3))),
             order(.promote(node: NodeID(3))),
             order(.remove(node: NodeID(2), keeping: 2)), order(.transfer(to: NodeID(2))),
             .checkpointPiece(
@@ -181,7 +182,7 @@ extension FuzzTarget {
             meta: Array("{}".utf8))
         let reply = StoredReply(
             index: LogIndex(3), term: Term(1), revision: 2, fingerprint: 4,
-            outcome: Outcome(json: [49], refusalMessage: "no"))
+            outcome: CommandResult(json: [49], refusalMessage: "no"))
         state.entities = [
             EntityRow(entity: [65], stored: StoredState(revision: 3, state: Array("{}".utf8))),
             EntityRow(

@@ -1,6 +1,5 @@
 import CoreMetrics
 import HoldfastJSON
-import HoldfastTelemetry
 import Testing
 
 @testable import HoldfastGateway

@@ -9,18 +9,18 @@ import Testing
 /// `GET /v1/projections`, with read models in predefined states.
 @Suite struct ReadModelListTests {
     private struct Models: ReadModelSet {
-        var given: [ReadModelStanding]
+        var given: [ReadModelStatus]
 
         func services(beside node: Node) -> [any Service] { [] }
-        func standings() -> [ReadModelStanding] { given }
+        func standings() -> [ReadModelStatus] { given }
         func rebuild(_ name: String) {}
-        func skip(_ name: String) -> [ReadModelStanding.Stop] { [] }
+        func skip(_ name: String) -> [ReadModelStatus.Stop] { [] }
     }
 
     @Test func `read models are listed with how far they are behind, and what is wrong`() async throws {
-        let stop = ReadModelStanding.Stop(kind: "counter", id: "a", revision: 2, error: "too much")
-        func standing(_ name: String, version: Int? = 1, stops: [ReadModelStanding.Stop] = []) -> ReadModelStanding {
-            ReadModelStanding(
+        let stop = ReadModelStatus.Stop(kind: "counter", id: "a", revision: 2, error: "too much")
+        func standing(_ name: String, version: Int? = 1, stops: [ReadModelStatus.Stop] = []) -> ReadModelStatus {
+            ReadModelStatus(
                 name: name, path: "\(name).db", version: version, positions: ["counter": nil], stops: stops,
                 isRebuilding: false)
         }

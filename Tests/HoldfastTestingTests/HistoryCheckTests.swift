@@ -74,7 +74,7 @@ import Testing
         func delivered(_ number: UInt64, at revision: UInt64) -> EntryRecord {
             var record = record("", revision, by: 3, reply: 3)
             record.request = .session(
-                SessionRequest(client: 7, opened: SessionRequest.laneOpened, number: number, acknowledgedBelow: 0))
+                SessionRequest(client: 7, opened: SessionRequest.channelEpoch, number: number, acknowledgedBelow: 0))
             record.details = EntryRecord.Details(age: .zero, salt: .zero)
             return record
         }

@@ -20,7 +20,7 @@ import Testing
     private func reply(_ index: UInt64, refusal: String? = nil) -> StoredReply {
         StoredReply(
             index: LogIndex(index), term: Term(1), revision: index * 2, fingerprint: .max - index,
-            outcome: Outcome(json: Array("\(index)".utf8), refusalMessage: refusal))
+            outcome: CommandResult(json: Array("\(index)".utf8), refusalMessage: refusal))
     }
 
     private func key(_ entity: String, _ key: String, _ index: UInt64) -> KeyRow {

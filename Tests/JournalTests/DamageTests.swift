@@ -49,7 +49,7 @@ import Testing
             KeyRow(
                 entity: [65], key: [66], recordedAt: .zero,
                 reply: StoredReply(
-                    index: LogIndex(3), term: Term(1), revision: 3, fingerprint: 1, outcome: Outcome(json: [49])))
+                    index: LogIndex(3), term: Term(1), revision: 3, fingerprint: 1, outcome: CommandResult(json: [49])))
         ]
         try file.write(
             batch { [point, state] in

@@ -50,7 +50,8 @@ import Testing
                 stored: StoredState(revision: 2, state: Array("{}".utf8), unapplied: Array(#"[{"x":{}}]"#.utf8))),
         ]
         let reply = StoredReply(
-            index: LogIndex(2), term: Term(1), revision: 1, fingerprint: .max, outcome: Outcome(json: Array("10".utf8)))
+            index: LogIndex(2), term: Term(1), revision: 1, fingerprint: .max,
+            outcome: CommandResult(json: Array("10".utf8)))
         var refused = reply
         refused.outcome.refusalMessage = "no"
         state.sessions = [

@@ -1,5 +1,6 @@
 import HoldfastEngine
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 @testable import HoldfastJournal

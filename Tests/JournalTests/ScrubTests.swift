@@ -111,7 +111,8 @@ import Testing
             })
         var (point, state) = checkpoint(entries[5])
         let reply = StoredReply(
-            index: LogIndex(2), term: Term(1), revision: 2, fingerprint: 1, outcome: Outcome(json: Array("10".utf8)))
+            index: LogIndex(2), term: Term(1), revision: 2, fingerprint: 1,
+            outcome: CommandResult(json: Array("10".utf8)))
         state.entities = [
             EntityRow(
                 entity: Array("alice".utf8), stored: StoredState(revision: 4, state: Array(#"{"balance":40}"#.utf8))),
@@ -170,7 +171,7 @@ import Testing
             entities.map { entity in
                 let reply = StoredReply(
                     index: log.last.index, term: Term(1), revision: 2, fingerprint: 1,
-                    outcome: Outcome(json: Array("10".utf8)))
+                    outcome: CommandResult(json: Array("10".utf8)))
                 return KeyRow(
                     entity: Array(entity.utf8), key: Array("\(random.next())-\(entity)".utf8),
                     recordedAt: WallTime(milliseconds: 1), reply: reply)

@@ -1,5 +1,6 @@
 import HoldfastEngine
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 import Testing
@@ -123,7 +124,7 @@ import Testing
         defer { reader.close(); try? file.close() }
         let whole = try feedPage(reader, EventSelection(start: .oldest, limit: 100), through: LogIndex(19))
         #expect(
-            whole.events.count == 26 && whole.isLast && whole.through == LogPlace(index: LogIndex(19), term: Term(19)))
+            whole.events.count == 26 && whole.isLast && whole.through == LogCursor(index: LogIndex(19), term: Term(19)))
         #expect(whole.events[1].revision == 2 && whole.events[1].requestKey == Array("k1".utf8))
         for types in [[], ["b"], ["a", "b"], ["c"]] {
             let wanted = whole.events.filter {
@@ -151,7 +152,7 @@ import Testing
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close(); try? file.close() }
         func standing(_ index: UInt64, _ term: UInt64) throws -> FeedPage {
-            let place = LogPlace(index: LogIndex(index), term: Term(term))
+            let place = LogCursor(index: LogIndex(index), term: Term(term))
             return try feedPage(reader, EventSelection(start: .after(place), limit: 1), through: LogIndex(20))
         }
         #expect(try standing(5, 5).standing == .there)

@@ -2,6 +2,7 @@ import HoldfastDirectory
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import HoldfastProtocol
 import Synchronization
 import Testing
 
@@ -95,7 +96,7 @@ private final class MadeUpLogs: ClusterAccess {
         }
         asked.withLock { $0 += 1 }
         let log = logs[Int(question.shard)]
-        var place = LogPlace(index: .zero, term: .zero)
+        var place = LogCursor(index: .zero, term: .zero)
         if case .after(let start) = selection.start { place = start }
         var walk = FeedWalk(selection, from: place)
         for entry in log[Int(place.index.rawValue)...] where !walk.isFull {

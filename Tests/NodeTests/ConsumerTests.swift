@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import Synchronization
 import Testing
 
@@ -12,7 +13,7 @@ import Testing
 @Suite struct ConsumerRecordTests {
     private func position(_ places: [UInt64?], history: UInt64 = 7) -> FeedPosition {
         var position = FeedPosition(history: history, shards: places.count)
-        position.places = places.map { $0.map { LogPlace(index: LogIndex($0), term: Term(1)) } }
+        position.places = places.map { $0.map { LogCursor(index: LogIndex($0), term: Term(1)) } }
         return position
     }
 
@@ -156,7 +157,7 @@ import Testing
                 let next = (place.places[shard]?.index.rawValue ?? 0) + 1
                 if next <= Self.events {
                     given[shard].insert(next)
-                    place.places[shard] = LogPlace(index: LogIndex(next), term: Term(1))
+                    place.places[shard] = LogCursor(index: LogIndex(next), term: Term(1))
                     readers[index].place = place
                 }
                 if Int.random(in: 0..<5, using: &random) == 0 {

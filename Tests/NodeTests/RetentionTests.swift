@@ -5,6 +5,7 @@ import HoldfastEntities
 import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 /// Nodes that keep only a part of their log, and a replica that must start from a checkpoint.

@@ -44,7 +44,7 @@ import Testing
     @Test func `a thread that waits outside of an entity's code is never ended`() throws {
         let folder = try folder()
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let (mark, _) = try #require(DecisionMark.take(from: folder))
+        let (mark, _) = try #require(ExecutionFile.take(from: folder))
         mark.begin(.query, kind: "fragile", entity: Array("cup".utf8), name: "search", payload: [], request: nil)
         mark.end(wasExecuted: true)
         let watchdog = watchdog()

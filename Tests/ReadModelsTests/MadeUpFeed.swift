@@ -2,6 +2,7 @@ import Foundation
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 
 @testable import HoldfastClient
 @testable import HoldfastNode
@@ -16,7 +17,7 @@ struct MadeUpFeed {
 
     init(batches count: Int) {
         var position = FeedPosition(history: 7, shards: Self.shards)
-        for shard in 0..<Self.shards { position.places[shard] = LogPlace(index: .zero, term: .zero) }
+        for shard in 0..<Self.shards { position.places[shard] = LogCursor(index: .zero, term: .zero) }
         var revisions: [String: UInt64] = [:]
         for number in 1...count {
             let start = position
@@ -24,7 +25,7 @@ struct MadeUpFeed {
             for shard in 0..<Self.shards {
                 for offset in 1...2 {
                     // Every other entry has no matching events.
-                    let place = LogPlace(index: LogIndex(UInt64(number * 4 + offset * 2)), term: Term(1))
+                    let place = LogCursor(index: LogIndex(UInt64(number * 4 + offset * 2)), term: Term(1))
                     let id = "e\(shard)\(number % 2)"
                     for amount in 1...2 {
                         revisions[id, default: 0] += 1

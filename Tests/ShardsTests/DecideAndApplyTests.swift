@@ -74,7 +74,7 @@ struct DecideAndApplyTests {
     func eventless() throws {
         var leader = try Leader(KindRuntime(Notes.self))
         let submission = try leader.send(.note("n", "count", "", .request(1)))
-        #expect(submission == .answer(Answer(outcome: Outcome(json: [0x30]), revision: 0), after: LogIndex(1)))
+        #expect(submission == .answer(Answer(outcome: CommandResult(json: [0x30]), revision: 0), after: LogIndex(1)))
     }
 
     @Test("several events of one command take effect together")
@@ -129,7 +129,7 @@ struct DecideAndApplyTests {
         var leader = try Leader(KindRuntime(Notes.self))
         func message(_ payload: String, _ number: UInt64) -> CommandRequest {
             let request = SessionRequest(
-                client: 9, opened: SessionRequest.laneOpened, number: number, acknowledgedBelow: number)
+                client: 9, opened: SessionRequest.channelEpoch, number: number, acknowledgedBelow: number)
             return CommandRequest(
                 entity: [0x61], name: "write", payload: Array(payload.utf8), request: .session(request), attempt: .again
             )

@@ -168,7 +168,7 @@ struct ExactlyOnceTests {
         let count = try #require(try leader.run(.note("n", "count", "", .key("c"))))
         let refusal = try #require(try leader.run(.note("n", "write", #"{"line":""}"#, .key("w"))))
         _ = try leader.run(.note("n", "write", #"{"line":"x"}"#))
-        #expect(count.outcome == Outcome(json: [0x30]))
+        #expect(count.outcome == CommandResult(json: [0x30]))
         #expect(refusal.outcome.text == #"{"empty":{}}"#)
         #expect(refusal.outcome.refusalMessage == #"there is "nothing" to write"#)
         #expect(refusal.revision == 0)

@@ -160,7 +160,7 @@ struct ModelRun {
             switch failure.code {
             case .sessionExpired:
                 tally.expired += 1
-                renew(command.request)
+                migrate(command.request)
             case .alreadyAcknowledged:
                 tally.acknowledged += 1
                 #expect(sent[number].isAcknowledged, "the client never said so")
@@ -171,11 +171,11 @@ struct ModelRun {
     }
 
     /// Opens another session for the client of an expired one.
-    mutating func renew(_ request: RequestID?) {
+    mutating func migrate(_ request: RequestID?) {
         guard case .session(let request) = request,
             let client = clients.firstIndex(where: { $0.id == request.client && $0.opened == request.opened })
         else { return }
-        clients[client] = Client(id: request.client + 100, opened: replicas[leader].machine.nextSessionPlace)
+        clients[client] = Client(id: request.client + 100, opened: replicas[leader].machine.nextSessionEpoch)
     }
 
     mutating func read() throws {

@@ -20,7 +20,7 @@ struct PlaceTests {
     func strange(place: Int64) throws {
         var leader = try Leader()
         _ = try leader.run(.increment(by: 1, .request(1, of: 1)))
-        #expect(leader.replica.machine.nextSessionPlace == 1)
+        #expect(leader.replica.machine.nextSessionEpoch == 1)
         #expect(begin(&leader, 2, at: place).code == .sessionExpired)
         // A known session does not allow a later one of its client.
         #expect(begin(&leader, 1, at: place).code == .sessionExpired)
@@ -32,13 +32,13 @@ struct PlaceTests {
     func next() throws {
         var leader = try Leader(settings: SessionTests.settings { $0.memory.sessionsMax = 1 })
         for client in 1...5 as ClosedRange<UInt64> {
-            let place = leader.replica.machine.nextSessionPlace
+            let place = leader.replica.machine.nextSessionEpoch
             #expect(place == Int64(client) - 1)
             _ = try leader.run(.increment(by: 1, .request(1, of: client, opened: place)))
             if client > 1 { #expect(begin(&leader, 9, at: place - 1).code == .sessionExpired) }
             try leader.replica.checkpoint()
             try leader.replica.restart()
-            #expect(leader.replica.machine.nextSessionPlace == place + 1)
+            #expect(leader.replica.machine.nextSessionEpoch == place + 1)
         }
     }
 
@@ -55,7 +55,7 @@ struct PlaceTests {
     @Test("a shard that has taken the last place there is says so without an overflow")
     func last() throws {
         let table = SessionTable(settings: ShardSettings(), restored: [], forgottenOpened: .max)
-        #expect(table.nextPlace == .max)
-        #expect(SessionTable(settings: ShardSettings(), restored: [], forgottenOpened: .min).nextPlace == 0)
+        #expect(table.nextEpoch == .max)
+        #expect(SessionTable(settings: ShardSettings(), restored: [], forgottenOpened: .min).nextEpoch == 0)
     }
 }

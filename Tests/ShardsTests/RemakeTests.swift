@@ -30,7 +30,7 @@ import Testing
 
     @Test func `its events are asked for, and make it`() throws {
         var (replica, request) = try asked()
-        #expect(request.isRemake)
+        #expect(request.isRebuild)
         try replica.machine.loaded(request, LoadResult(state: Self.events))
         #expect(ask(&replica).json == "5")
     }
@@ -51,12 +51,12 @@ import Testing
         let first = LoadResult(state: Self.part(#"[{"incremented":{"by":2}}]"#), isPart: true)
         try replica.machine.loaded(request, first)
         guard case .needs(let next) = ask(&replica) else { throw Unexpected("the rest is not asked for") }
-        #expect(next.isRemake && next.origin == 1)
+        #expect(next.isRebuild && next.origin == 1)
         // Another request had asked for the same events.
         try replica.machine.loaded(request, first)
         try replica.machine.loaded(next, LoadResult(state: Self.part(#"[{"incremented":{"by":3}}]"#)))
         #expect(ask(&replica).json == "5")
-        #expect(replica.machine.remade.isEmpty)
+        #expect(replica.machine.partlyRebuilt.isEmpty)
     }
 
     @Test func `a part that crashes a process is not applied, nor what follows on it`() throws {
@@ -100,8 +100,8 @@ import Testing
         var follower = try Replica()
         try follower.follow(leader.log)
         let alice = Array("alice".utf8)
-        follower.machine.remake(alice)
-        #expect(follower.machine.loadsForRemakes(limit: 9).isEmpty)
+        follower.machine.rebuild(alice)
+        #expect(follower.machine.loadsForRebuilds(limit: 9).isEmpty)
         #expect(follower.machine.wantsCheckpoint)
         guard case .reject(let failure) = ask(&follower) else { throw Unexpected("somebody is answered meanwhile") }
         #expect(failure.code == .overloaded)
@@ -111,12 +111,12 @@ import Testing
         try follower.follow(leader.log)
         // The answer to an earlier request arrives too early.
         try follower.machine.loaded(follower.machine.load(of: alice), LoadResult())
-        #expect(follower.machine.loadsForRemakes(limit: 9).isEmpty)
+        #expect(follower.machine.loadsForRebuilds(limit: 9).isEmpty)
         _ = try follower.finishCheckpoint()
-        let loads = follower.machine.loadsForRemakes(limit: 9)
-        #expect(loads.count == 1 && loads[0].isRemake)
+        let loads = follower.machine.loadsForRebuilds(limit: 9)
+        #expect(loads.count == 1 && loads[0].isRebuild)
         try follower.machine.loaded(loads[0], LoadResult(state: Self.events))
-        #expect(!follower.machine.isRemaking(alice))
+        #expect(!follower.machine.isRebuilding(alice))
         #expect(ask(&follower).json == "9")
         #expect(try follower.image().entities[alice]?.revision == 3)
     }

@@ -57,7 +57,7 @@ extension Reading {
     }
 }
 
-extension Outcome {
+extension CommandResult {
     var text: String { String(decoding: json, as: UTF8.self) }
 }
 

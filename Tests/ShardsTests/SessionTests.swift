@@ -133,7 +133,8 @@ struct SessionTests {
         let request = SessionRequest(client: 1, opened: 1, number: 4, acknowledgedBelow: 2)
         let replies = ["1", "2"].map {
             StoredReply(
-                index: LogIndex(9), term: Term(1), revision: 1, fingerprint: 0, outcome: Outcome(json: Array($0.utf8)))
+                index: LogIndex(9), term: Term(1), revision: 1, fingerprint: 0,
+                outcome: CommandResult(json: Array($0.utf8)))
         }
         for reply in replies { table.record(request, reply) }
         #expect(table.session(of: 1)?.reply(to: 4) == replies[0])

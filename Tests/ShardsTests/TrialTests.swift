@@ -52,7 +52,7 @@ import Testing
         let entity = Array("a".utf8)
         let load = try #require(machine.loadBeforeRead(of: entity, on: .committed))
         let stored = StoredState(revision: 3, state: Array(#"{"balance":7}"#.utf8))
-        machine.rehearse(load, LoadResult(state: stored))
+        machine.dryRun(load, LoadResult(state: stored))
         #expect(machine.loadBeforeRead(of: entity, on: .committed) == load, "a rehearsal changes nothing")
         try machine.loaded(load, LoadResult(state: stored), isFatal: true)
         guard case .reject(let failure) = machine.askState(entity: entity, on: .committed) else {

@@ -92,10 +92,10 @@ private struct FailingBasket: Entity {
     }
 
     /// Loads the journal's row, up to the request for the events.
-    private func remake(_ replica: inout Replica) throws -> LoadRequest {
+    private func rebuild(_ replica: inout Replica) throws -> LoadRequest {
         guard case .needs(let first) = ask(&replica) else { throw Unexpected("nothing is to be loaded") }
         try replica.machine.loaded(first, replica.journal.answer(first))
-        guard case .needs(let second) = ask(&replica), second.isRemake else {
+        guard case .needs(let second) = ask(&replica), second.isRebuild else {
             throw Unexpected("its events are not asked for")
         }
         return second
@@ -104,7 +104,7 @@ private struct FailingBasket: Entity {
     @Test func `newer code rebuilds it from its events, and keeps that`() throws {
         var leader = try old()
         try leader.replica.restart(KindRuntime(NewBasket.self))
-        let request = try remake(&leader.replica)
+        let request = try rebuild(&leader.replica)
         try leader.replica.machine.loaded(request, LoadResult(state: events(leader)))
         #expect(ask(&leader.replica).json == #"{"count":5,"points":20}"#)
         #expect(ask(&leader.replica).revision == 2)
@@ -122,13 +122,13 @@ private struct FailingBasket: Entity {
         for kind in [KindRuntime(NewBasket.self), KindRuntime(UpgradedBasket.self)] {
             var leader = try old()
             try leader.replica.restart(kind)
-            while let load = leader.replica.machine.renew(Array("b".utf8)) {
-                let result = load.isRemake ? LoadResult(state: events(leader)) : leader.replica.journal.answer(load)
+            while let load = leader.replica.machine.migrate(Array("b".utf8)) {
+                let result = load.isRebuild ? LoadResult(state: events(leader)) : leader.replica.journal.answer(load)
                 try leader.replica.machine.loaded(load, result)
             }
-            #expect(leader.replica.machine.hasUnwrittenRenewals)
+            #expect(leader.replica.machine.hasUnwrittenMigrations)
             try leader.replica.checkpoint()
-            #expect(!leader.replica.machine.hasUnwrittenRenewals)
+            #expect(!leader.replica.machine.hasUnwrittenMigrations)
             #expect(leader.replica.journal.entities[Array("b".utf8)]?.version == 2)
         }
     }
@@ -146,7 +146,7 @@ private struct FailingBasket: Entity {
         try leader.replica.checkpoint()
         try leader.replica.restart(KindRuntime(NewBasket.self))
         // The journal had it until a moment ago.
-        while let load = leader.replica.machine.renew(Array("b".utf8)) {
+        while let load = leader.replica.machine.migrate(Array("b".utf8)) {
             try leader.replica.machine.loaded(load, leader.replica.journal.answer(load))
         }
         guard leader.replica.machine.beginCheckpoint() != nil else { return }
@@ -156,7 +156,7 @@ private struct FailingBasket: Entity {
     @Test func `without events and without an upgrade it is in quarantine, and the reason says what helps`() throws {
         var leader = try old()
         try leader.replica.restart(KindRuntime(NewBasket.self))
-        let request = try remake(&leader.replica)
+        let request = try rebuild(&leader.replica)
         try leader.replica.machine.loaded(request, leader.replica.journal.answer(request))
         guard case .reject(let failure) = ask(&leader.replica) else { return #expect(Bool(false), "it is answered") }
         #expect(failure.code == .quarantined)
@@ -167,7 +167,7 @@ private struct FailingBasket: Entity {
         var leader = try old()
         let stored = events(leader)
         try leader.replica.restart(KindRuntime(FailingBasket.self))
-        try leader.replica.machine.loaded(try remake(&leader.replica), LoadResult(state: stored))
+        try leader.replica.machine.loaded(try rebuild(&leader.replica), LoadResult(state: stored))
         guard case .reject(let failure) = ask(&leader.replica) else { return #expect(Bool(false), "it is answered") }
         #expect(failure.code == .quarantined)
         #expect(

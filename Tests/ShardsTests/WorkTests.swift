@@ -246,9 +246,9 @@ import Testing
         var leader = try Leader(KindRuntime(Till.self))
         leader.replica.machine.beginWork(lineage: 7)
         _ = try leader.run(Self.command("later"), wall: WallTime(milliseconds: 1_000))
-        let holds = WorkHolds(timersBefore: WallTime(milliseconds: 20_000))
+        let holds = SuspendedWork(timersBefore: WallTime(milliseconds: 20_000))
         var machine = leader.replica.machine
-        func due(_ seconds: Int64, _ holds: WorkHolds) -> [String] {
+        func due(_ seconds: Int64, _ holds: SuspendedWork) -> [String] {
             machine.takeWork(at: .zero, wall: WallTime(milliseconds: seconds * 1_000), except: holds).map(\.entity)
         }
         #expect(due(50, holds) == [] && due(60, holds) == [])
@@ -265,42 +265,42 @@ import Testing
                         payload: JSONText(checked: Array("{}".utf8))))
             ], of: Array("b".utf8), at: WallTime(milliseconds: 30_000))
         #expect(due(60, holds) == ["b"])
-        #expect(due(60, WorkHolds()) == ["a"] && machine.heldTimers.isEmpty)
-        #expect(due(60, WorkHolds()) == [])
+        #expect(due(60, SuspendedWork()) == ["a"] && machine.heldTimers.isEmpty)
+        #expect(due(60, SuspendedWork()) == [])
     }
 
     @Test func `what waits is counted by type, apart from what is parked, with the time of the oldest`() throws {
         var leader = try Leader(KindRuntime(Till.self))
         leader.replica.machine.beginWork(lineage: 7)
-        func standing(_ type: WorkType) -> WorkStanding? {
-            leader.replica.machine.workStandings().first { $0.type == type }?.standing
+        func summary(_ type: WorkType) -> WorkSummary? {
+            leader.replica.machine.workSummaries().first { $0.type == type }?.summary
         }
-        #expect(leader.replica.machine.workStandings().isEmpty)
+        #expect(leader.replica.machine.workSummaries().isEmpty)
         for second: Int64 in 1...200 {
             _ = try leader.run(Self.command("pay", #"{"cents":5}"#), wall: WallTime(milliseconds: second * 1_000))
         }
-        #expect(standing(.message) == WorkStanding(waiting: 200, parked: 0, oldest: WallTime(milliseconds: 1_000)))
+        #expect(summary(.message) == WorkSummary(waiting: 200, parked: 0, oldest: WallTime(milliseconds: 1_000)))
         // Most are completed; the first waits for an operator.
         leader.replica.machine.perform(
             [.park(Parked(work: 1, reason: "no")), .done(Array(3...190))], of: [], at: .zero)
-        #expect(standing(.message) == WorkStanding(waiting: 11, parked: 1, oldest: WallTime(milliseconds: 2_000)))
+        #expect(summary(.message) == WorkSummary(waiting: 11, parked: 1, oldest: WallTime(milliseconds: 2_000)))
         for second: Int64 in 201...300 {
             _ = try leader.run(Self.command("pay", #"{"cents":5}"#), wall: WallTime(milliseconds: second * 1_000))
         }
         leader.replica.machine.perform([.retry(1), .done([2])], of: [], at: .zero)
-        #expect(standing(.message) == WorkStanding(waiting: 111, parked: 0, oldest: WallTime(milliseconds: 1_000)))
+        #expect(summary(.message) == WorkSummary(waiting: 111, parked: 0, oldest: WallTime(milliseconds: 1_000)))
         // A timer waits until it is due, each time.
         _ = try leader.run(Self.command("later", #"{"every":60}"#), wall: WallTime(milliseconds: 300_000))
-        #expect(standing(.timer) == WorkStanding(waiting: 1, parked: 0, oldest: WallTime(milliseconds: 310_000)))
+        #expect(summary(.timer) == WorkSummary(waiting: 1, parked: 0, oldest: WallTime(milliseconds: 310_000)))
         let timer = try #require(leader.replica.machine.allWork.last?.id)
         leader.replica.machine.perform([.done([timer])], of: Array("a".utf8), at: WallTime(milliseconds: 320_000))
-        #expect(standing(.timer) == WorkStanding(waiting: 1, parked: 0, oldest: WallTime(milliseconds: 370_000)))
+        #expect(summary(.timer) == WorkSummary(waiting: 1, parked: 0, oldest: WallTime(milliseconds: 370_000)))
         var next = leader.replica
         try next.checkpoint()
         try next.restart()
-        #expect(next.machine.workStandings().map(\.standing.waiting) == [111, 1])
+        #expect(next.machine.workSummaries().map(\.summary.waiting) == [111, 1])
         _ = try leader.run(Self.command("stop"), wall: WallTime(milliseconds: 400_000))
-        #expect(standing(.timer) == WorkStanding(waiting: 0, parked: 0, oldest: nil) && standing(.effect) == nil)
+        #expect(summary(.timer) == WorkSummary(waiting: 0, parked: 0, oldest: nil) && summary(.effect) == nil)
     }
 
     @Test func `a follow-up that is refused waits for a person, and goes on by word`() throws {

@@ -197,7 +197,7 @@ final class TestNode: Observed, TransportDelegate, CustomStringConvertible {
         }
     }
 
-    var peer: Peer { Peer(node: transport.identity.node ?? NodeID(0), address: address) }
+    var peer: PeerEndpoint { PeerEndpoint(node: transport.identity.node ?? NodeID(0), address: address) }
 
     func send(_ bytes: [UInt8], to node: UInt32, bulk: Bool = false) -> Bool {
         inside { transport.send(bytes, to: NodeID(node), bulk: bulk) }
@@ -207,7 +207,7 @@ final class TestNode: Observed, TransportDelegate, CustomStringConvertible {
     }
     func disconnect(_ client: ConnectionID) { inside { transport.disconnect(client) } }
     func flush() { inside { transport.flush() } }
-    func setPeers(_ peers: [Peer]) { inside { transport.setPeers(peers) } }
+    func setPeers(_ peers: [PeerEndpoint]) { inside { transport.setPeers(peers) } }
 
     private func inside<Result>(_ body: () -> Result) -> Result {
         let outer = isInside
@@ -243,7 +243,9 @@ final class TestNode: Observed, TransportDelegate, CustomStringConvertible {
         onFrame?()
     }
     func clientDisconnected(_ client: ConnectionID) { record(.clientGone) }
-    func rejected(by peer: Peer, _ rejection: Rejection) { record(.rejected(peer.node.rawValue, rejection.code)) }
+    func rejected(by peer: PeerEndpoint, _ rejection: Rejection) {
+        record(.rejected(peer.node.rawValue, rejection.code))
+    }
     func readCycleEnded() {
         turns += 1
         changed()

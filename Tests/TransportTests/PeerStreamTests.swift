@@ -63,7 +63,7 @@ import Testing
             settings.bulkQueueBytesMax = 1 << 20
             let one = try await network.node(1, settings: settings)
             let listener = try await HandMadeNode(2, network)
-            one.setPeers([Peer(node: NodeID(2), address: listener.address)])
+            one.setPeers([PeerEndpoint(node: NodeID(2), address: listener.address)])
             try await one.until { one.events.last == .up(2, start: 1, .outbound) }
             #expect(!one.send([1], to: 2, bulk: true))
             try await one.until { one.events.last == .writable(2, bulk: true) }
@@ -254,7 +254,7 @@ import Testing
         try await Network.run { network in
             let one = try await network.node(1)
             let three = try await network.node(3)
-            one.setPeers([Peer(node: NodeID(2), address: three.address)])
+            one.setPeers([PeerEndpoint(node: NodeID(2), address: three.address)])
             try await one.until { one.events.last == .rejected(2, .otherNode) }
             #expect(three.events == [])
         }
@@ -281,7 +281,7 @@ import Testing
             let one = try await network.node(1)
             let elsewhere = try await network.node(3)
             let two = try await network.node(2)
-            one.setPeers([Peer(node: NodeID(2), address: elsewhere.address)])
+            one.setPeers([PeerEndpoint(node: NodeID(2), address: elsewhere.address)])
             try await one.until { one.events.last == .rejected(2, .otherNode) }
             one.setPeers([two.peer])
             try await one.until { one.events.last == .up(2, start: 1, .outbound) }
@@ -296,7 +296,7 @@ import Testing
         try await Network.run { network in
             let one = try await network.node(1)
             let listener = try await HandMadeNode(2, network)
-            one.setPeers([Peer(node: NodeID(2), address: listener.address)])
+            one.setPeers([PeerEndpoint(node: NodeID(2), address: listener.address)])
             try await one.until { one.events.last == .up(2, start: 1, .outbound) }
             listener.accepted.last?.write(stream([[1]]))
             try await one.until { one.events.contains(.down(2)) }

@@ -60,7 +60,7 @@ struct SchemaStore: SQLRowStore {
 
     // MARK: Writing
 
-    var place: RowPlace { RowPlace(schema: schema) }
+    var place: StoreLocation { StoreLocation(schema: schema) }
 
     func run<Value: Sendable>(_ body: @escaping @Sendable (PostgreSQLDatabase) throws -> Value) async throws -> Value {
         try await connection.run(body)
@@ -155,7 +155,7 @@ struct SchemaHome: RowHome {
     let address: String
     let projection: PostgreSQLProjection
 
-    var place: RowPlace { RowPlace(schema: projection.name) }
+    var place: StoreLocation { StoreLocation(schema: projection.name) }
     private var newSchema: String { projection.name + "__rebuild" }
 
     func open() async throws -> SchemaStore? {
@@ -194,7 +194,7 @@ extension PostgreSQLDatabase {
     }
 }
 
-extension RowPlace {
+extension StoreLocation {
     init(schema: String) {
         self.init(key: "schema", name: schema, removal: "drop the schema \(schema)")
     }

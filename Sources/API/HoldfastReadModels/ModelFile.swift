@@ -60,7 +60,7 @@ struct ModelFile: SQLRowStore {
         for suffix in ["", "-wal", "-shm"] { try? FileManager.default.removeItem(atPath: path + suffix) }
     }
 
-    var place: RowPlace { RowPlace(key: "path", name: path, removal: "delete \(path)") }
+    var place: StoreLocation { StoreLocation(key: "path", name: path, removal: "delete \(path)") }
 
     func run<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
         try await writer.writeWithoutTransaction(body)
@@ -101,7 +101,7 @@ struct ModelFolder: RowHome {
     let path: String
     let projection: Projection
 
-    var place: RowPlace { RowPlace(key: "path", name: path, removal: "delete \(path)") }
+    var place: StoreLocation { StoreLocation(key: "path", name: path, removal: "delete \(path)") }
     private var newPath: String { "\(path).rebuild" }
 
     func open() throws -> ModelFile? {

@@ -1,4 +1,5 @@
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 
 /// The journal's writes, one batch at a time, and the state of the disk under it.

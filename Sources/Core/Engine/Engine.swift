@@ -3,6 +3,7 @@ public import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 public import HoldfastShards
 
@@ -57,11 +58,11 @@ public final class Engine {
     let crashGuard: CrashGuard
     var quarantine = Quarantine()
     var consumers = ConsumerPositions()
-    var renewalBudget = RenewalBudget()
+    var migrationBudget = MigrationBudget()
     private(set) var isStopping = false
 
-    @exclusivity(unchecked) var tally = EngineTally()
-    var tallies: [String: KindTally] = [:]
+    @exclusivity(unchecked) var tally = EngineCounters()
+    var kindCounters: [String: KindCounters] = [:]
     /// Whether new requests must wait because the loop has other work. Asked before each one.
     public var isTurnOver: () -> Bool = { false }
     /// The effects that this program has handlers for, for display.
@@ -77,11 +78,11 @@ public final class Engine {
     public init(
         recovery: Recovery, cluster: UniqueID, node: NodeID, runtimes: [KindRuntime], settings: EngineSettings,
         seed: UInt64,
-        entropy: (() -> UInt64)? = nil, now: Instant, wall: WallTime, mark: (any ExecutionMark)? = nil,
+        entropy: (() -> UInt64)? = nil, now: Instant, wall: WallTime, recorder: (any ExecutionRecorder)? = nil,
         lastExecution: LastExecution? = nil
     ) {
         self.entropy = entropy
-        crashGuard = CrashGuard(mark: mark, lastExecution: lastExecution, broken: settings.broken, now: now)
+        crashGuard = CrashGuard(recorder: recorder, lastExecution: lastExecution, broken: settings.broken, now: now)
         identity = recovery.identity
         self.cluster = cluster
         self.node = node
@@ -252,10 +253,10 @@ extension Engine {
         for replica in replicas {
             settleVersion(of: replica)
             work(on: replica)
-            advanceRemakes(of: replica)
+            advanceRebuilds(of: replica)
         }
         compareStates()
-        renewStates()
+        migrateStates()
         beginCheckpoints()
         trim()
         report()
@@ -289,7 +290,7 @@ extension Engine {
                 respond(to: answer.origin, .failed(.unconfirmed))
             }
             // The rebuild itself goes on.
-            for origin in replica.remakes.take(where: { $0 < oldest }) { respond(to: origin, .failed(.unconfirmed)) }
+            for origin in replica.rebuilds.take(where: { $0 < oldest }) { respond(to: origin, .failed(.unconfirmed)) }
         }
         if !reads.isEmpty { abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < oldest } }
         for id in forwarded.ids(where: { $0.arrived < oldest }) {

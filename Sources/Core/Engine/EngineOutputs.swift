@@ -1,6 +1,7 @@
 public import HoldfastDirectory
 public import HoldfastEntities
 public import HoldfastPrimitives
+public import HoldfastProtocol
 public import HoldfastShards
 
 /// What one turn of the engine asks of its shells. Drained and reset by the shell after every `flush`.

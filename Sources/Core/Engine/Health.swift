@@ -4,9 +4,9 @@ internal import HoldfastRaft
 public import HoldfastShards
 
 /// What a node's engine has done since its start: plain counters, read on demand.
-public struct EngineTally: Sendable {
+public struct EngineCounters: Sendable {
     /// By kind, sorted.
-    public internal(set) var kinds: [KindTally.Counts] = []
+    public internal(set) var kinds: [KindCounters.Counts] = []
     /// Requests answered as not committed, by cause.
     public internal(set) var notCommitted: UInt64 = 0
     public internal(set) var unknown: UInt64 = 0
@@ -32,7 +32,7 @@ public struct EngineTally: Sendable {
 }
 
 /// The results of one kind's requests on this node. Shared by the replicas of its shards.
-public final class KindTally {
+public final class KindCounters {
     public struct Counts: Sendable {
         public var kind: String
         /// Commands that changed their entity.
@@ -54,8 +54,8 @@ public final class KindTally {
 }
 
 /// A node's state at one moment.
-public struct EngineStanding: Sendable {
-    public var tally: EngineTally
+public struct EngineHealth: Sendable {
+    public var tally: EngineCounters
     /// Groups with a replica here, and those that this node leads.
     public var replicas = 0
     public var led = 0
@@ -94,44 +94,44 @@ public struct EngineStanding: Sendable {
 
 extension Engine {
     /// The current state. Walks over the groups, which is cheap enough for every few seconds.
-    public var standing: EngineStanding {
-        var standing = EngineStanding(tally: tally)
-        standing.tally.kinds = tallies.keys.sorted().map { tallies[$0]!.counts }
-        standing.tally.quarantined = UInt64(quarantine.count)
-        standing.replicas = replicas.count
-        standing.pending = admission.count
-        standing.forwarding = forwarded.items.count
-        standing.peersConnected = addressBook.addresses.count { peers[$0.node]?.isConnected ?? false }
-        standing.isDiskImpaired = disk.isImpaired
+    public var health: EngineHealth {
+        var health = EngineHealth(tally: tally)
+        health.tally.kinds = kindCounters.keys.sorted().map { kindCounters[$0]!.counts }
+        health.tally.quarantined = UInt64(quarantine.count)
+        health.replicas = replicas.count
+        health.pending = admission.count
+        health.forwarding = forwarded.items.count
+        health.peersConnected = addressBook.addresses.count { peers[$0.node]?.isConnected ?? false }
+        health.isDiskImpaired = disk.isImpaired
         var lag: [NodeID: (total: UInt64, largest: UInt64)] = [:]
         for replica in replicas {
-            standing.uncommitted += replica.callers.entries.count
-            standing.loading += replica.callers.parked.values.reduce(0) { $0 + $1.count }
-            standing.ownerless += replica.callers.queue.count
+            health.uncommitted += replica.callers.entries.count
+            health.loading += replica.callers.parked.values.reduce(0) { $0 + $1.count }
+            health.ownerless += replica.callers.queue.count
             guard replica.raft.role == .leader else { continue }
-            standing.led += 1
+            health.led += 1
             for peer in replica.raft.progress {
                 let behind = UInt64(max(0, replica.raft.lastIndex - peer.matching))
                 let known = lag[peer.node] ?? (0, 0)
                 lag[peer.node] = (known.total &+ behind, max(known.largest, behind))
             }
         }
-        standing.work = work()
-        standing.lag = lag.keys.sorted().map {
-            EngineStanding.PeerLag(node: $0, total: lag[$0]!.total, largest: lag[$0]!.largest)
+        health.work = work()
+        health.lag = lag.keys.sorted().map {
+            EngineHealth.PeerLag(node: $0, total: lag[$0]!.total, largest: lag[$0]!.largest)
         }
-        return standing
+        return health
     }
 
-    private func work() -> [EngineStanding.Work] {
-        var result: [EngineStanding.Work] = []
+    private func work() -> [EngineHealth.Work] {
+        var result: [EngineHealth.Work] = []
         for replica in replicas where replica.servingTerm != nil && replica.shard != nil {
-            for (type, shard) in replica.shard!.workStandings() {
+            for (type, shard) in replica.shard!.workSummaries() {
                 let position =
                     result.firstIndex { $0.kind == replica.kind && $0.type == type.rawValue } ?? result.endIndex
                 if position == result.endIndex {
                     result.append(
-                        EngineStanding.Work(
+                        EngineHealth.Work(
                             kind: replica.kind, type: type.rawValue, waiting: 0, parked: 0, longest: .zero))
                 }
                 result[position].waiting += shard.waiting
@@ -142,10 +142,10 @@ extension Engine {
         return result
     }
 
-    func tally(of kind: String) -> KindTally {
-        if let tally = tallies[kind] { return tally }
-        let tally = KindTally(kind: kind)
-        tallies[kind] = tally
+    func tally(of kind: String) -> KindCounters {
+        if let tally = kindCounters[kind] { return tally }
+        let tally = KindCounters(kind: kind)
+        kindCounters[kind] = tally
         return tally
     }
 

@@ -87,7 +87,7 @@ extension Engine {
         }
         for replica in replicas {
             for origin in replica.callers.origins { add(origin) }
-            for origin in replica.remakes.origins { add(origin) }
+            for origin in replica.rebuilds.origins { add(origin) }
             let queued = replica.callers.queue.reduce(0) { $0 + $1.origin.bytes }
             if queued != replica.callers.queueBytes {
                 return

@@ -29,7 +29,7 @@ final class Replica {
 
     /// Whether `raft` may have something to send, or `outputs` something to perform.
     var isDirty = false
-    let tally: KindTally
+    let tally: KindCounters
     /// The term in which this node leads and serves; nil otherwise.
     var servingTerm: Term?
     /// The newest leader that this node has known.
@@ -43,15 +43,15 @@ final class Replica {
     var checkpoints: Checkpoints
     var transfers = CheckpointTransfers()
     var retention = Retention()
-    var remakes = Remakes()
-    var renewal = Renewal()
+    var rebuilds = Rebuilds()
+    var migration = StateMigration()
     var comparison = Comparison()
     var activation = VersionActivation()
     var fence: BackupFence?
     var majority = MajorityWatch()
     var formerOwner = FormerOwner()
 
-    init(group: GroupID, tally: KindTally, shardNumber: UInt32, raft: RaftGroup, writtenCheckpoint: LogIndex) {
+    init(group: GroupID, tally: KindCounters, shardNumber: UInt32, raft: RaftGroup, writtenCheckpoint: LogIndex) {
         self.group = group
         self.tally = tally
         kind = tally.counts.kind

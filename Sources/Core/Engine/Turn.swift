@@ -1,6 +1,7 @@
 internal import DequeModule
 internal import HoldfastEntities
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -184,8 +185,8 @@ extension Engine {
                 guard let outcome = apply(entry, to: replica) else { return }
                 if let outcome {
                     if !watches.isEmpty { tell(of: outcome.entity, in: replica) }
-                } else if let mark = replica.shard?.mark, mark == entry.index {
-                    checkpointAtMark(replica)
+                } else if replica.shard?.comparisonPoint == entry.index {
+                    checkpointForComparison(replica)
                 }
                 directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
                 answerWaiters(of: replica, at: entry, with: outcome)
@@ -244,7 +245,7 @@ extension Engine {
     }
 
     /// The answer to a command that did not take effect; nil for a reply.
-    func refusal(_ outcome: Outcome) -> Response? {
+    func refusal(_ outcome: CommandResult) -> Response? {
         guard let message = outcome.refusalMessage else { return nil }
         if outcome.isFatal { return .failed(.fatal(message)) }
         if outcome.isMismatch { return .failed(RequestFailure(.invalid, .revisionMismatch, message)) }
@@ -294,7 +295,7 @@ extension Engine {
 
     /// The replica is given up: answer everybody who still waits for it.
     func letGo(of replica: Replica) {
-        for origin in replica.remakes.take(where: { _ in true }) { respond(to: origin, .failed(.moving)) }
+        for origin in replica.rebuilds.take(where: { _ in true }) { respond(to: origin, .failed(.moving)) }
         if replica.servingTerm != nil { dropLeadership(replica) } else { releaseCallers(of: replica) }
         for pending in replica.callers.takeQueue() { respond(to: pending.origin, .failed(.moving)) }
     }

@@ -2,6 +2,7 @@ internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -22,11 +23,11 @@ extension Engine {
     /// Begins the work that is due.
     func work(on replica: Replica) {
         guard replica.servingTerm != nil, replica.shard != nil, mayServe(replica) else { return }
-        for item in replica.shard!.takeWork(at: now, wall: time, except: workHolds) { begin(item, of: replica) }
+        for item in replica.shard!.takeWork(at: now, wall: time, except: suspendedWork) { begin(item, of: replica) }
     }
 
-    private var workHolds: WorkHolds {
-        WorkHolds(
+    private var suspendedWork: SuspendedWork {
+        SuspendedWork(
             handlers: directory?.pausedEffects ?? [],
             timersBefore: (directory?.timersHeldBefore).map { WallTime(milliseconds: $0) })
     }
@@ -62,7 +63,7 @@ extension Engine {
         command.caller = "\(replica.kind)/"
         if settings.broken.contains(.sendUnnumbered) { command.request = nil }
         dispatch(
-            Pending(
+            OpenRequest(
                 request: .command(command), origin: .work(replica.group, item.id, isDelivery: true), hops: 0,
                 arrived: now))
     }
@@ -72,7 +73,7 @@ extension Engine {
         let command = EntityCommand(
             kind: replica.kind, entity: Array(item.entity.utf8), name: followUp.command,
             payload: followUp.payload.bytes, request: nil)
-        var pending = Pending(
+        var pending = OpenRequest(
             request: .command(command), origin: .work(replica.group, item.id, isDelivery: false), hops: 0, arrived: now)
         pending.work = item.id
         submit(pending, to: replica)
@@ -223,7 +224,7 @@ extension ShardWork {
 }
 
 extension Engine {
-    func tellWork(_ pending: Pending, _ replica: Replica, after: UInt64, isParkedOnly: Bool) {
+    func listWork(_ pending: OpenRequest, _ replica: Replica, after: UInt64, isParkedOnly: Bool) {
         guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
         let items = shard.allWork.filter { $0.id > after && (!isParkedOnly || $0.parked != nil) }.prefix(
             ShardWork.pageMax)
@@ -231,7 +232,7 @@ extension Engine {
         respondOnceConfirmed(.json(list), after: replica.applied, for: pending, in: replica)
     }
 
-    func settleWork(_ pending: Pending, _ replica: Replica, _ work: UInt64, isDropped: Bool) {
+    func settleWork(_ pending: OpenRequest, _ replica: Replica, _ work: UInt64, isDropped: Bool) {
         guard replica.shard != nil else { return respond(to: pending.origin, .failed(.notLeader)) }
         guard let item = replica.shard!.workItem(work) else {
             return respond(

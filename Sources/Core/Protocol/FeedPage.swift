@@ -1,7 +1,7 @@
 public import HoldfastPrimitives
 
 /// A place in a shard's log. The term shows whether it is still the same log, as a restore may have replaced it.
-public struct LogPlace: Hashable, Sendable {
+public struct LogCursor: Hashable, Sendable {
     public var index: LogIndex
     /// The term of the entry at `index`.
     public var term: Term
@@ -21,7 +21,7 @@ public struct EventSelection: Hashable, Sendable {
         /// From the oldest event that is kept.
         case oldest
         /// After this place.
-        case after(LogPlace)
+        case after(LogCursor)
         /// No events, only the end of the log.
         case end
     }
@@ -48,7 +48,7 @@ public struct EventSelection: Hashable, Sendable {
 
 /// Consecutive committed events of a shard.
 public struct FeedPage: Hashable, Sendable {
-    public enum Standing: UInt8, Hashable, Sendable {
+    public enum CursorStatus: UInt8, Hashable, Sendable {
         case there = 0
         /// The next events have been trimmed: `through` is the place before the oldest entry.
         case trimmed = 1
@@ -58,12 +58,12 @@ public struct FeedPage: Hashable, Sendable {
 
     public var events: [FeedEvent]
     /// The page covers everything up to here.
-    public var through: LogPlace
+    public var through: LogCursor
     /// Whether there were no more entries.
     public var isLast: Bool
-    public var standing: Standing
+    public var standing: CursorStatus
 
-    public init(events: [FeedEvent] = [], through: LogPlace, isLast: Bool, standing: Standing = .there) {
+    public init(events: [FeedEvent] = [], through: LogCursor, isLast: Bool, standing: CursorStatus = .there) {
         self.events = events
         self.through = through
         self.isLast = isLast
@@ -75,7 +75,7 @@ public struct FeedPage: Hashable, Sendable {
 public struct FeedEvent: Hashable, Sendable {
     public var entity: [UInt8]
     public var revision: UInt64
-    public var place: LogPlace
+    public var place: LogCursor
     /// The event as JSON, in the form of the code that serves the shard. A split event is several, with one place.
     public var event: [UInt8]
     /// The version of the code that has this form.
@@ -88,7 +88,7 @@ public struct FeedEvent: Hashable, Sendable {
     public var recordedAt: WallTime
 
     public init(
-        entity: [UInt8], revision: UInt64, place: LogPlace, event: [UInt8], version: UInt32 = 1, requestKey: [UInt8]?,
+        entity: [UInt8], revision: UInt64, place: LogCursor, event: [UInt8], version: UInt32 = 1, requestKey: [UInt8]?,
         caller: String? = nil, recordedAt: WallTime
     ) {
         self.version = version
@@ -113,7 +113,7 @@ package struct FeedPageWriter {
     package init() { writer.append(raw: repeatElement(0, count: Self.headBytes)) }
 
     package mutating func add(
-        entity: UnsafeRawBufferPointer, revision: UInt64, place: LogPlace, recordedAt: Int64,
+        entity: UnsafeRawBufferPointer, revision: UInt64, place: LogCursor, recordedAt: Int64,
         requestKey: UnsafeRawBufferPointer,
         event: UnsafeRawBufferPointer, version: UInt32, caller: String
     ) {
@@ -130,7 +130,7 @@ package struct FeedPageWriter {
         count += 1
     }
 
-    package consuming func finish(through place: LogPlace, isLast: Bool, standing: FeedPage.Standing) -> [UInt8] {
+    package consuming func finish(through place: LogCursor, isLast: Bool, standing: FeedPage.CursorStatus) -> [UInt8] {
         writer.patch(standing.rawValue, at: 0)
         writer.patch(place.index.rawValue, at: 1)
         writer.patch(place.term.rawValue, at: 9)
@@ -162,7 +162,7 @@ extension FeedPage {
     public init(encoded bytes: [UInt8]) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         let number = try reader.read(UInt8.self)
-        guard let standing = Standing(rawValue: number) else {
+        guard let standing = CursorStatus(rawValue: number) else {
             throw MalformedBytes("a page of events cannot be \(number)")
         }
         self.init(through: try reader.readPlace(), isLast: try reader.read(UInt8.self) != 0, standing: standing)

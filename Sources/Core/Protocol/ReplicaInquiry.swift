@@ -9,7 +9,7 @@ public struct ReplicaInquiry: Hashable, Sendable {
     public var question: Question
 
     public enum Question: Hashable, Sendable {
-        /// How far the log goes, as a `ReplicaStanding`.
+        /// How far the log goes, as a `ReplicaStatus`.
         case standing
         /// Committed entries, read from disk and verified, as an `EntryPage`.
         case entries(from: LogIndex, through: LogIndex)
@@ -18,12 +18,12 @@ public struct ReplicaInquiry: Hashable, Sendable {
         /// The newest durable checkpoint from a byte offset on, as a `CheckpointPart`.
         case checkpoint(offset: UInt64)
         /// The owner holds commands until it is released or the time is over. Once everything before is committed, it
-        /// answers with a `CutPoint`.
+        /// answers with a `FencePoint`.
         case hold(cut: UInt64, milliseconds: UInt32)
-        /// Ends a hold. Answered with the same `CutPoint` if the hold was in force all the time and no other node has
+        /// Ends a hold. Answered with the same `FencePoint` if the hold was in force all the time and no other node has
         /// led since.
         case release(cut: UInt64)
-        /// Rebuilds the states of these entities from their events, and then answers with a `RemakeReport`.
+        /// Rebuilds the states of these entities from their events, and then answers with a `RebuildReport`.
         case remake([[UInt8]])
         /// Hashes of the states after an id, in the checkpoint at an index or in the newest one (0). The answer is a
         /// page of `StateDigests`.
@@ -45,7 +45,7 @@ public struct ReplicaInquiry: Hashable, Sendable {
 }
 
 /// How far one replica's log goes.
-public struct ReplicaStanding: Codable, Hashable, Sendable {
+public struct ReplicaStatus: Codable, Hashable, Sendable {
     public var term: Term
     public var isLeader: Bool
     /// The oldest entry held.
@@ -80,7 +80,7 @@ public struct ReplicaDigest: Codable, Hashable, Sendable {
 }
 
 /// The result of rebuilding entities on one node.
-public struct RemakeReport: Codable, Hashable, Sendable {
+public struct RebuildReport: Codable, Hashable, Sendable {
     /// How many entities have been rebuilt.
     public var remade: Int
     /// Entities whose state is unchanged, as some of their events are trimmed, or there are too many.
@@ -90,7 +90,7 @@ public struct RemakeReport: Codable, Hashable, Sendable {
 }
 
 /// A shard's last entry when its owner began to hold commands.
-public struct CutPoint: Codable, Hashable, Sendable {
+public struct FencePoint: Codable, Hashable, Sendable {
     public var index: LogIndex
     public var term: Term
     /// The chained checksum at `index`.

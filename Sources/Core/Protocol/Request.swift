@@ -196,11 +196,11 @@ extension Request {
 extension RequestFailure {
     /// Whether nothing happened at all, provided that this was the only copy of the command. A copy that another node
     /// still has may take effect.
-    package var saysNothingHappened: Bool { outcome != .unknown && !isVerdict }
+    package var saysNothingHappened: Bool { outcome != .unknown && !isFinal }
 
     /// The shard's decision about the request id, which holds for every copy. Other refusals concern one copy at one
     /// moment: another may reach a node that knows the kind by then, or a newer program that knows the command.
-    private var isVerdict: Bool {
+    private var isFinal: Bool {
         switch failure.code {
         case .conflict, .revisionMismatch, .fatal, .alreadyAcknowledged, .erased: outcome == .invalid
         default: false

@@ -157,11 +157,11 @@ public struct ErasureReceipt: Codable, Hashable, Sendable {
 }
 
 /// Which members have removed an erased entity from their journals.
-public struct ErasureStanding: Codable, Hashable, Sendable {
+public struct ErasureProgress: Codable, Hashable, Sendable {
     public var clean: [NodeID]
-    public var pending: [Pending]
+    public var pending: [PendingNode]
 
-    public struct Pending: Codable, Hashable, Sendable {
+    public struct PendingNode: Codable, Hashable, Sendable {
         public var node: NodeID
         public var reason: String
 
@@ -171,7 +171,7 @@ public struct ErasureStanding: Codable, Hashable, Sendable {
         }
     }
 
-    package init(clean: [NodeID], pending: [Pending]) {
+    package init(clean: [NodeID], pending: [PendingNode]) {
         self.clean = clean
         self.pending = pending
     }

@@ -26,7 +26,7 @@ public struct ShardQuestion: Hashable, Sendable {
         case traces(of: [UInt8])
         /// Erases an entity with these traces. Answered with an `ErasureReceipt` once that is committed.
         case erase([UInt8], traces: [UInt8])
-        /// The progress of the erasure in this entry, as an `ErasureStanding`.
+        /// The progress of the erasure in this entry, as an `ErasureProgress`.
         case erasure(at: LogIndex)
         /// Activates a version of the kind's code that most nodes may not run yet. Answered once that is committed. A
         /// dry run only checks whether it is possible.
@@ -183,7 +183,7 @@ extension ByteWriter {
         }
     }
 
-    mutating func write(_ place: LogPlace) {
+    mutating func write(_ place: LogCursor) {
         write(place.index.rawValue)
         write(place.term.rawValue)
         write(place.passed)
@@ -228,7 +228,7 @@ extension ByteReader {
         }
     }
 
-    mutating func readPlace() throws(MalformedBytes) -> LogPlace {
-        LogPlace(index: try readIndex(), term: Term(try read()), passed: try read())
+    mutating func readPlace() throws(MalformedBytes) -> LogCursor {
+        LogCursor(index: try readIndex(), term: Term(try read()), passed: try read())
     }
 }

@@ -79,7 +79,7 @@ extension ShardMachine {
         if record.entity.isEmpty {
             follow(record.details, record.recordedAt)
             try perform(record.details, of: [], at: record.recordedAt)
-            if record.details?.actions.isEmpty ?? false { mark = entry.index }
+            if record.details?.actions.isEmpty ?? false { comparisonPoint = entry.index }
             return nil
         }
         let outcome = try RecordedOutcome.decoded(from: record)
@@ -160,7 +160,7 @@ extension ShardMachine {
     ) {
         switch request {
         case nil: break
-        case .session(let request) where request.isLane: lanes.record(request, reply)
+        case .session(let request) where request.isFromShard: channels.record(request, reply)
         case .session(let request): sessions.record(request, reply)
         case .key(let key):
             keys.record(KeyTable.Key(entity: entity, key: key), reply, recordedAt: recordedAt)

@@ -67,14 +67,14 @@ extension ShardMachine {
             try checkWork(of: command)
             let earlier = try earlierAttempt(of: command, fingerprint)
             if case .answered(let submission) = earlier { return submission }
-            try checkDoubts(of: command.entity)
+            try checkAvailability(of: command.entity)
             var load = load(of: command.entity, wantsState: false)
             if case .keyUnknown(let key) = earlier { load.key = key }
             guard let position = known ?? newSlot(of: command.entity) else {
                 load.wantsState = true
                 return .needs(load)
             }
-            switch entities.slots[position].standing(on: .newest) {
+            switch entities.slots[position].availability(on: .newest) {
             case .quarantined(let reason): throw Self.quarantined(command.entity, reason)
             case .notLoaded:
                 load.wantsState = true
@@ -106,7 +106,7 @@ extension ShardMachine {
             request: command.request, fingerprint: fingerprint.recorded, reply: [], recordedAt: wall, details: details)
         var proposal = Proposal(
             position: position, value: nil, revision: revision, request: command.request,
-            fingerprint: fingerprint.recorded, outcome: Outcome(json: []), recordedAt: wall, age: details.age)
+            fingerprint: fingerprint.recorded, outcome: CommandResult(json: []), recordedAt: wall, age: details.age)
         var context = Context(
             entity: command.entity, revision: revision, now: Moment(wall), caller: command.caller,
             request: command.request, salt: salt)
@@ -123,7 +123,7 @@ extension ShardMachine {
         }
         switch decided {
         case .failed(let failure):
-            guard let outcome = verdict(on: command, failure) else { throw failure }
+            guard let outcome = refusal(on: command, failure) else { throw failure }
             record.reply = try RecordedOutcome.encoded(outcome)
             proposal.outcome = outcome
         case .unchanged(let outcome, let actions):
@@ -139,7 +139,7 @@ extension ShardMachine {
             record.reply = reply
             proposal.value = next
             proposal.revision = revision + UInt64(count)
-            proposal.outcome = Outcome(json: reply)
+            proposal.outcome = CommandResult(json: reply)
             proposal.actions = actions
         }
         try complete(&proposal, of: command, &record, floor: floor)
@@ -153,15 +153,15 @@ extension ShardMachine {
     private func isRecordedWithoutEvents(_ command: CommandRequest) -> Bool {
         switch command.request {
         case nil: command.work != nil
-        case .session(let request): command.attempt != .first || request.isLane
+        case .session(let request): command.attempt != .first || request.isFromShard
         case .key: true
         }
     }
 
     /// Decides a command and drops the result: for a forked copy, which may crash.
-    public func rehearse(_ command: CommandRequest) {
+    public func dryRun(_ command: CommandRequest) {
         guard let position = entities.position(of: command.entity),
-            case .ready(let value, _) = entities.slots[position].standing(on: .newest)
+            case .ready(let value, _) = entities.slots[position].availability(on: .newest)
         else { return }
         _ = value.decide(
             command: command.name, payload: command.payload,
@@ -224,7 +224,7 @@ struct Proposal: Sendable {
     var revision: UInt64
     var request: RequestID?
     var fingerprint: UInt64
-    var outcome: Outcome
+    var outcome: CommandResult
     var recordedAt: WallTime
     var age: ShardAge
     var actions: [Action] = []
@@ -233,9 +233,9 @@ struct Proposal: Sendable {
 /// What the leader has proposed, oldest first, and the requests that it answers.
 struct Proposals: Sendable {
     private(set) var queue: Deque<Logged> = []
-    private var sessions: [UInt64: Session] = [:]
-    private var numbered: [Numbered: Pending] = [:]
-    private var keys: [KeyTable.Key: Pending] = [:]
+    private var sessions: [UInt64: ClientProposals] = [:]
+    private var numbered: [Numbered: ProposedRequest] = [:]
+    private var keys: [KeyTable.Key: ProposedRequest] = [:]
 
     /// A record in the leader's log that is not committed yet.
     struct Logged: Sendable {
@@ -244,13 +244,13 @@ struct Proposals: Sendable {
         var record: StagedRecord
     }
 
-    struct Pending: Sendable {
+    struct ProposedRequest: Sendable {
         var index: LogIndex
         var fingerprint: UInt64
     }
 
     /// One client's requests under way.
-    struct Session: Sendable {
+    struct ClientProposals: Sendable {
         /// As of the newest of them.
         var opened: Int64
         var acknowledgedBelow: UInt64 = 0
@@ -270,23 +270,23 @@ struct Proposals: Sendable {
         }
     }
 
-    func session(of client: UInt64) -> Session? { sessions[client] }
+    func session(of client: UInt64) -> ClientProposals? { sessions[client] }
 
     /// The proposal for the same request of a client with requests under way.
-    func pending(_ request: SessionRequest, in session: Session) -> Pending? {
+    func pending(_ request: SessionRequest, in session: ClientProposals) -> ProposedRequest? {
         // Clients count upwards, so a new request nearly always has the highest number.
         request.number > session.highestNumber ? nil : numbered[Numbered(request)]
     }
 
-    func pending(_ key: KeyTable.Key) -> Pending? { keys[key] }
+    func pending(_ key: KeyTable.Key) -> ProposedRequest? { keys[key] }
     var keyCount: Int { keys.count }
 
     mutating func append(_ logged: Logged, entity: [UInt8]) {
-        let pending = Pending(index: logged.index, fingerprint: logged.record.proposal.fingerprint)
+        let pending = ProposedRequest(index: logged.index, fingerprint: logged.record.proposal.fingerprint)
         switch logged.record.proposal.request {
         case nil: break
         case .session(let request):
-            sessions[request.client, default: Session(opened: request.opened)].note(request)
+            sessions[request.client, default: ClientProposals(opened: request.opened)].note(request)
             numbered[Numbered(request)] = pending
         case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = pending
         }
@@ -315,7 +315,7 @@ struct Proposals: Sendable {
     }
 }
 
-extension Proposals.Session {
+extension Proposals.ClientProposals {
     fileprivate mutating func note(_ request: SessionRequest) {
         // Requests of an older session are not proposed after those of a newer one.
         if request.opened > opened {

@@ -24,21 +24,21 @@ extension ShardMachine {
 
     /// What must be loaded before the entity can be read; nil if nothing.
     public func loadBeforeRead(of entity: [UInt8], on view: StateView) -> LoadRequest? {
-        guard !remakesWanted.contains(entity) else { return nil }
+        guard !rebuildsWanted.contains(entity) else { return nil }
         guard let position = entities.position(of: entity) else {
             return writtenCheckpoint == .zero || !Limits.entityIDBytes.contains(entity.count)
                 ? nil : load(of: entity)
         }
-        guard case .notLoaded = entities.slots[position].standing(on: view) else { return nil }
+        guard case .notLoaded = entities.slots[position].availability(on: view) else { return nil }
         return load(of: entity)
     }
 
     /// Answers a query and drops the answer: for a forked copy, which may crash. An empty name asks for the whole
     /// state.
-    public func rehearse(entity: [UInt8], query: String, payload: [UInt8], on view: StateView) {
+    public func dryRun(entity: [UInt8], query: String, payload: [UInt8], on view: StateView) {
         let value: any EntityValue
         if let position = entities.position(of: entity) {
-            guard case .ready(let found, _) = entities.slots[position].standing(on: view) else { return }
+            guard case .ready(let found, _) = entities.slots[position].availability(on: view) else { return }
             value = found
         } else {
             value = runtime.initial
@@ -65,7 +65,7 @@ extension ShardMachine {
         _ entity: [UInt8], on view: StateView, _ answer: (any EntityValue) throws(Failure) -> [UInt8]
     ) -> Reading {
         do throws(Failure) {
-            try checkDoubts(of: entity)
+            try checkAvailability(of: entity)
             guard let position = entities.position(of: entity) else {
                 try EntityID.validate(entity)
                 // A read creates no slot for an entity that does not exist.
@@ -74,7 +74,7 @@ extension ShardMachine {
                     ReadAnswer(json: try answer(runtime.initial), revision: graveyard.origin(of: entity)),
                     after: applied)
             }
-            switch entities.slots[position].standing(on: view) {
+            switch entities.slots[position].availability(on: view) {
             case .notLoaded: return .needs(load(of: entity))
             case .quarantined(let reason): throw Self.quarantined(entity, reason)
             case .ready(let value, let revision):
@@ -116,7 +116,7 @@ extension ShardMachine {
         var loads: [LoadRequest] = []
         for position in positionsAheadOfCheckpoint where loads.count < limit && isWanted(entities.slots[position].id) {
             guard case .notLoaded = entities.slots[position].base, !isOnItsWayToJournal(position) else { continue }
-            loads.append(load(of: entities.slots[position].id, isRemake: false))
+            loads.append(load(of: entities.slots[position].id, isRebuild: false))
         }
         return loads
     }

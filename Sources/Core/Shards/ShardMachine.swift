@@ -32,7 +32,7 @@ public struct ShardMachine: Sendable {
     var entities: EntityTable
     var sessions: SessionTable
     /// Answers to other shards' messages: sessions that are never forgotten.
-    var lanes: SessionTable
+    var channels: SessionTable
     var keys: KeyTable
     var work: WorkTable
     /// While this node owns the shard.
@@ -42,7 +42,7 @@ public struct ShardMachine: Sendable {
     /// Work items that uncommitted proposals complete.
     var completing: Set<UInt64> = []
     /// Timers that uncommitted proposals set or cancel, and how often: their current versions must not fire.
-    var renewing: [TimerKey: Int] = [:]
+    var changingTimers: [TimerKey: Int] = [:]
     /// Actions to record that concern no entity.
     var notes: [Action] = []
     var clock: ShardClock
@@ -51,9 +51,9 @@ public struct ShardMachine: Sendable {
     /// Entities whose replicas have different states after the same events and the same code version.
     public internal(set) var quarantines: Set<String>
     /// The newest empty entry: every replica takes a checkpoint there, so that their states can be compared.
-    public internal(set) var mark = LogIndex.zero
+    public internal(set) var comparisonPoint = LogIndex.zero
     /// What is kept about erased entities.
-    var graveyard: Graveyard
+    var graveyard: ErasureTable
     /// For the shard's first erasures, until one of them is committed.
     var pepper: UniqueID?
     /// What the next checkpoint must erase from the journal.
@@ -63,13 +63,13 @@ public struct ShardMachine: Sendable {
     /// The value of `keys.forgottenThrough` when this owner last proposed an entry to make room.
     var agedFor: LogIndex?
     /// Entities whose stored state this program cannot read, and that are being rebuilt from their events.
-    var remaking: Set<[UInt8]> = []
+    var rebuilding: Set<[UInt8]> = []
     /// Partly rebuilt entities: long histories are read in parts, so that other requests are not delayed.
-    var remade: [[UInt8]: EntitySlot] = [:]
+    var partlyRebuilt: [[UInt8]: EntitySlot] = [:]
     /// Entities whose readable state will be rebuilt once the journal has all their events.
-    var remakesWanted: Set<[UInt8]> = []
+    var rebuildsWanted: Set<[UInt8]> = []
     /// Whether states of other code were rebuilt since the last checkpoint began.
-    var hasRenewals = false
+    var hasMigratedStates = false
     var checkpoint: CheckpointUnderWay?
     /// Entities whose events are applied only when needed, as they may have crashed a process.
     public var deferred: Set<[UInt8]> = []
@@ -84,12 +84,12 @@ public struct ShardMachine: Sendable {
         writtenCheckpoint = restored.index
         entities = EntityTable(settings: settings)
         sessions = SessionTable(
-            settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.laneOpened },
+            settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.channelEpoch },
             forgottenOpened: restored.forgottenOpened)
         var unbounded = settings
         (unbounded.memory.sessionsMax, unbounded.memory.sessionBytesMax) = (.max, .max)
-        lanes = SessionTable(
-            settings: unbounded, restored: restored.sessions.filter { $0.opened == SessionRequest.laneOpened },
+        channels = SessionTable(
+            settings: unbounded, restored: restored.sessions.filter { $0.opened == SessionRequest.channelEpoch },
             forgottenOpened: .min)
         let meta = try ShardMeta(json: restored.meta)
         keys = KeyTable(
@@ -121,7 +121,7 @@ public struct ShardMachine: Sendable {
         pepper = nil
         notes = []
         completing = []
-        renewing = [:]
+        changingTimers = [:]
         if settings.broken.contains(.keepLostProposals) { return }
         // Each slot once: settling one may evict another that was settled before it.
         var positions: [Int] = []
@@ -170,11 +170,11 @@ public struct ShardMachine: Sendable {
 
     /// The load to request from the journal.
     @inline(__always)
-    func load(of entity: [UInt8], wantsState: Bool = true, isRemake: Bool? = nil) -> LoadRequest {
-        let isRemake = isRemake ?? remaking.contains(entity)
+    func load(of entity: [UInt8], wantsState: Bool = true, isRebuild: Bool? = nil) -> LoadRequest {
+        let isRebuild = isRebuild ?? rebuilding.contains(entity)
         return LoadRequest(
-            entity: entity, wantsState: wantsState, key: nil, checkpoint: writtenCheckpoint, isRemake: isRemake,
-            origin: (isRemake ? remade[entity]?.revision : nil) ?? graveyard.origin(of: entity))
+            entity: entity, wantsState: wantsState, key: nil, checkpoint: writtenCheckpoint, isRebuild: isRebuild,
+            origin: (isRebuild ? partlyRebuilt[entity]?.revision : nil) ?? graveyard.origin(of: entity))
     }
 }
 

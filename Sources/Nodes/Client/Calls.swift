@@ -1,6 +1,5 @@
 package import HoldfastPrimitives
 package import HoldfastProtocol
-internal import HoldfastRequests
 package import NIOCore
 
 /// Sends attempts to the cluster: a client's connections, or the engine of this process.

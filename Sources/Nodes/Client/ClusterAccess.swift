@@ -147,7 +147,7 @@ extension ClusterAccess {
 }
 
 /// The state of an effect handler in the cluster, for operators.
-package struct HandlerStanding: Sendable {
+package struct HandlerStatus: Sendable {
     /// The effect's name, and its handler's.
     package var name: String
     /// Owners of shards whose program has the handler.
@@ -159,7 +159,7 @@ package struct HandlerStanding: Sendable {
 
 extension ClusterAccess {
     /// Every handler that a program has, that an effect waits for, or that is paused; by name.
-    package func handlers(timeout: Duration = .seconds(10)) async throws(Failure) -> [HandlerStanding] {
+    package func handlers(timeout: Duration = .seconds(10)) async throws(Failure) -> [HandlerStatus] {
         var nodes: [String: Set<UInt32>] = [:]
         var waiting: [String: Int] = [:]
         let map = try await clusterMap(timeout: timeout)
@@ -175,7 +175,7 @@ extension ClusterAccess {
         }
         let paused = Set(map.pausedEffects ?? [])
         return paused.union(nodes.keys).union(waiting.keys).sorted().map { name in
-            HandlerStanding(
+            HandlerStatus(
                 name: name, nodes: (nodes[name] ?? []).sorted(), waiting: waiting[name] ?? 0,
                 isPaused: paused.contains(name))
         }

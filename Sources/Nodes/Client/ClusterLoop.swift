@@ -12,7 +12,7 @@ internal import NIOCore
 /// Requests of one turn to one node share a frame.
 final class ClusterLoop: CallCarrier {
     /// One node's address and the connection to it.
-    private final class Line {
+    private final class NodeLink {
         let address: NetworkAddress
         var connection: ClientConnection?
         var isOpen = false
@@ -36,11 +36,11 @@ final class ClusterLoop: CallCarrier {
     private let settings: TransportSettings
     private let seeds: [NetworkAddress]
     private var generator = RandomGenerator(seed: UInt64.random(in: .min ... .max))
-    private var lines: [String: Line] = [:] {
-        didSet { ownerLines = [Line?](repeating: nil, count: map?.owners.count ?? 0) }
+    private var links: [String: NodeLink] = [:] {
+        didSet { ownerLinks = [NodeLink?](repeating: nil, count: map?.owners.count ?? 0) }
     }
     /// The connection to each group's owner, by the group's index in the map; set at its first use.
-    @exclusivity(unchecked) private var ownerLines: [Line?] = []
+    @exclusivity(unchecked) private var ownerLinks: [NodeLink?] = []
     private(set) var map: ClusterMap?
     private var kinds: [String: KindRecord] = [:]
     private var addresses: [NodeID: String] = [:]
@@ -52,7 +52,7 @@ final class ClusterLoop: CallCarrier {
     /// How often the map is refreshed at least, so that the client knows new nodes before the old ones are gone.
     private static let refreshInterval = TimeAmount.seconds(2)
     /// The least number of connections, so that the client survives the loss of one node.
-    private static let linesMin = 3
+    private static let linksMin = 3
     /// A frame of this size is sent before the turn ends. Otherwise callers that were answered together would send
     /// their next requests together, and client and node would work in turns.
     private static let frameBytes = 4 << 10
@@ -70,7 +70,7 @@ final class ClusterLoop: CallCarrier {
     }
 
     func start() {
-        for seed in seeds { dial(line(for: seed.description)!) }
+        for seed in seeds { dial(link(for: seed.description)!) }
         let bound = NIOLoopBound(self, eventLoop: loop)
         refresher = loop.scheduleRepeatedTask(initialDelay: Self.refreshInterval, delay: Self.refreshInterval) { _ in
             if bound.value.map != nil { bound.value.refresh() }
@@ -81,67 +81,67 @@ final class ClusterLoop: CallCarrier {
         isClosed = true
         refresher?.cancel()
         calls.close()
-        for key in lines.keys.sorted() { lines[key]!.connection?.close() }
-        lines = [:]
+        for key in links.keys.sorted() { links[key]!.connection?.close() }
+        links = [:]
     }
 
     // MARK: Lines
 
-    private func line(for address: String) -> Line? {
-        if let line = lines[address] { return line }
+    private func link(for address: String) -> NodeLink? {
+        if let link = links[address] { return link }
         guard let parsed = try? NetworkAddress(parsing: address) else { return nil }
-        let line = Line(address: parsed, backoff: Backoff(settings.backoff))
-        lines[address] = line
-        return line
+        let link = NodeLink(address: parsed, backoff: Backoff(settings.backoff))
+        links[address] = link
+        return link
     }
 
-    private func dial(_ line: Line) {
-        guard line.connection == nil, !isClosed else { return }
+    private func dial(_ link: NodeLink) {
+        guard link.connection == nil, !isClosed else { return }
         let connection = ClientConnection(
-            to: line.address, hello: Hello(role: .client, identity: .client(of: map?.cluster)), loop: loop,
+            to: link.address, hello: Hello(role: .client, identity: .client(of: map?.cluster)), loop: loop,
             settings: settings, logger: logger)
-        line.connection = connection
+        link.connection = connection
         connection.onOpen = { [self] _ in
-            line.isOpen = true
-            line.isDoubtful = false
-            line.backoff.reset()
+            link.isOpen = true
+            link.isDoubtful = false
+            link.backoff.reset()
             if map == nil { refresh() }
             flushSoon()
         }
-        connection.onFrame = { [self] frame in received(frame, on: line) }
+        connection.onFrame = { [self] frame in received(frame, on: link) }
         connection.onReadCycleEnd = { [self] in flush() }
-        connection.onClose = { [self] error in closed(line, error) }
+        connection.onClose = { [self] error in closed(link, error) }
         connection.connect()
     }
 
-    private func closed(_ line: Line, _ error: TransportError) {
+    private func closed(_ link: NodeLink, _ error: TransportError) {
         if case .closed = error.code {} else { lastTrouble = error.message }
-        line.connection = nil
-        line.isOpen = false
-        line.frame.removeAll()
-        line.hasQueued = false
-        let lost = line.correlations.sorted()
-        line.correlations = []
+        link.connection = nil
+        link.isOpen = false
+        link.frame.removeAll()
+        link.hasQueued = false
+        let lost = link.correlations.sorted()
+        link.correlations = []
         calls.lost(lost)
         guard !isClosed else { return }
-        let isWanted = seeds.contains(line.address) || addresses.values.contains(line.address.description)
-        guard isWanted else { return lines[line.address.description] = nil }
-        let pause = line.backoff.next(using: &generator)
-        loop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) { [self] in dial(line) }
+        let isWanted = seeds.contains(link.address) || addresses.values.contains(link.address.description)
+        guard isWanted else { return links[link.address.description] = nil }
+        let pause = link.backoff.next(using: &generator)
+        loop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) { [self] in dial(link) }
         if !lost.isEmpty { refreshIfStale() }
     }
 
     // MARK: Requests
 
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
-        guard let line = choose(request, shard) else { return false }
+        guard let link = choose(request, shard) else { return false }
         // The frame and another request of the largest size would exceed the limit.
-        if line.frame.count + request.bytesMax > settings.clientFrameBytesMax { close(frameOf: line) }
-        line.frame.write(correlation)
-        line.frame.write(request)
-        line.correlations.insert(correlation)
-        if line.frame.count >= Self.frameBytes {
-            send(frameOf: line)
+        if link.frame.count + request.bytesMax > settings.clientFrameBytesMax { close(frameOf: link) }
+        link.frame.write(correlation)
+        link.frame.write(request)
+        link.correlations.insert(correlation)
+        if link.frame.count >= Self.frameBytes {
+            send(frameOf: link)
         } else {
             flushSoon()
         }
@@ -149,19 +149,19 @@ final class ClusterLoop: CallCarrier {
     }
 
     /// The owner's connection if there is one; else any open one, reliable ones first.
-    private func choose(_ request: Request, _ shard: GroupID?) -> Line? {
+    private func choose(_ request: Request, _ shard: GroupID?) -> NodeLink? {
         // Only this node can answer.
         if case .cluster(.replica(let inquiry)) = request {
-            guard let address = addresses[inquiry.node], let line = line(for: address) else { return nil }
-            if line.isOpen { return line }
-            dial(line)
+            guard let address = addresses[inquiry.node], let link = link(for: address) else { return nil }
+            if link.isOpen { return link }
+            dial(link)
             return nil
         }
-        if let line = ownerLine(of: shard ?? group(of: request)) {
-            if line.isOpen, !line.isDoubtful { return line }
-            dial(line)
+        if let link = ownerLink(of: shard ?? group(of: request)) {
+            if link.isOpen, !link.isDoubtful { return link }
+            dial(link)
         }
-        let open = lines.keys.sorted().compactMap { lines[$0] }.filter(\.isOpen)
+        let open = links.keys.sorted().compactMap { links[$0] }.filter(\.isOpen)
         guard !open.isEmpty else {
             dialEveryone()
             return nil
@@ -174,7 +174,7 @@ final class ClusterLoop: CallCarrier {
     /// Any node that answers will know the others.
     private func dialEveryone() {
         for address in Set(addresses.values).sorted() {
-            if let line = line(for: address) { dial(line) }
+            if let link = link(for: address) { dial(link) }
         }
     }
 
@@ -185,17 +185,17 @@ final class ClusterLoop: CallCarrier {
         return request.subject.flatMap { kinds[$0.kind]?.group(of: $0.entity) }
     }
 
-    private func ownerLine(of group: GroupID?) -> Line? {
+    private func ownerLink(of group: GroupID?) -> NodeLink? {
         guard let group else { return nil }
         let position = Int(group.rawValue) - 1
-        guard ownerLines.indices.contains(position) else { return nil }
-        if let line = ownerLines[position] { return line }
+        guard ownerLinks.indices.contains(position) else { return nil }
+        if let link = ownerLinks[position] { return link }
         // Reads through the optional, as copying the map for each request would be slow.
         guard let map, map.owners[position] != 0, let address = addresses[NodeID(map.owners[position])] else {
             return nil
         }
-        ownerLines[position] = line(for: address)
-        return ownerLines[position]
+        ownerLinks[position] = link(for: address)
+        return ownerLinks[position]
     }
 
     private func flushSoon() {
@@ -206,50 +206,50 @@ final class ClusterLoop: CallCarrier {
 
     private func flush() {
         isFlushScheduled = false
-        for key in lines.keys.sorted() {
-            guard let line = lines[key], line.isOpen else { continue }
-            send(frameOf: line)
+        for key in links.keys.sorted() {
+            guard let link = links[key], link.isOpen else { continue }
+            send(frameOf: link)
         }
     }
 
-    private func send(frameOf line: Line) {
-        close(frameOf: line)
-        guard line.hasQueued else { return }
-        line.hasQueued = false
-        line.connection?.flush()
+    private func send(frameOf link: NodeLink) {
+        close(frameOf: link)
+        guard link.hasQueued else { return }
+        link.hasQueued = false
+        link.connection?.flush()
     }
 
-    private func close(frameOf line: Line) {
-        guard line.frame.count > 0 else { return }
-        let bytes = line.frame.bytes
-        line.frame = ByteWriter(reserving: min(bytes.count, 64 << 10))
-        line.hasQueued = true
-        guard line.connection?.send(bytes) ?? false else {
+    private func close(frameOf link: NodeLink) {
+        guard link.frame.count > 0 else { return }
+        let bytes = link.frame.bytes
+        link.frame = ByteWriter(reserving: min(bytes.count, 64 << 10))
+        link.hasQueued = true
+        guard link.connection?.send(bytes) ?? false else {
             // The queue is full: the requests in the frame were not sent, and may go to another node.
-            let lost = line.correlations.sorted()
-            line.correlations = []
+            let lost = link.correlations.sorted()
+            link.correlations = []
             return calls.lost(lost)
         }
     }
 
-    private func received(_ frame: [UInt8], on line: Line) {
+    private func received(_ frame: [UInt8], on link: NodeLink) {
         var reader = ByteReader(frame)
         do throws(MalformedBytes) {
             while !reader.isAtEnd {
                 let correlation: UInt64 = try reader.read()
                 let response = try reader.readResponse()
-                line.correlations.remove(correlation)
-                line.isDoubtful = false
+                link.correlations.remove(correlation)
+                link.isDoubtful = false
                 calls.answered(correlation, response)
             }
         } catch {
             logger.warning("a node sent what is no answer", metadata: ["error": "\(error)"])
-            line.connection?.close()
+            link.connection?.close()
         }
     }
 
     func noteTrouble(_ correlation: UInt64) {
-        for line in lines.values where line.correlations.remove(correlation) != nil { line.isDoubtful = true }
+        for link in links.values where link.correlations.remove(correlation) != nil { link.isDoubtful = true }
         refreshIfStale()
     }
 
@@ -273,7 +273,7 @@ final class ClusterLoop: CallCarrier {
 
     func adopt(_ new: ClusterMap) {
         map = new
-        ownerLines = [Line?](repeating: nil, count: new.owners.count)
+        ownerLinks = [NodeLink?](repeating: nil, count: new.owners.count)
         kinds = [:]
         for kind in new.kinds { kinds[kind.name] = kind }
         addresses = [:]
@@ -281,10 +281,10 @@ final class ClusterLoop: CallCarrier {
             addresses[member.id] = member.address.description
         }
         for owner in Set(new.owners).sorted() where owner != 0 {
-            if let address = addresses[NodeID(owner)], let line = line(for: address) { dial(line) }
+            if let address = addresses[NodeID(owner)], let link = link(for: address) { dial(link) }
         }
-        for node in addresses.keys.sorted() where lines.count < Self.linesMin {
-            if let line = line(for: addresses[node]!) { dial(line) }
+        for node in addresses.keys.sorted() where links.count < Self.linksMin {
+            if let link = link(for: addresses[node]!) { dial(link) }
         }
         let waiting = mapWaiters
         mapWaiters = []

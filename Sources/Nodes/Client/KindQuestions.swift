@@ -203,11 +203,11 @@ extension KindQuestions {
     /// The progress of an erasure.
     /// - Parameter patience: how long to wait until every replica's journal is clean.
     package func standing(of receipt: ErasureReceipt, in shard: ShardID, patience: Duration) async throws(Failure)
-        -> ErasureStanding
+        -> ErasureProgress
     {
         let end = ContinuousClock.now + patience
         while true {
-            let standing: ErasureStanding = try await response(shard.number, .erasure(at: receipt.index)).decoded()
+            let standing: ErasureProgress = try await response(shard.number, .erasure(at: receipt.index)).decoded()
             guard !standing.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return standing }
             try? await Task.sleep(for: .milliseconds(20))
         }

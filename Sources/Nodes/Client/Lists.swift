@@ -39,7 +39,7 @@ extension EntityCollection {
         prefix: String = "", where condition: String = "", limit: Int = 100, after cursor: String? = nil
     ) async throws(Failure) -> EntityList<E> {
         let page = try await questions().list(
-            ListWish(prefix: prefix, condition: condition, after: cursor), limit: min(max(limit, 1), 1_024))
+            ListQuery(prefix: prefix, condition: condition, after: cursor), limit: min(max(limit, 1), 1_024))
         var items: [EntityList<E>.Item] = []
         for entity in page.entities {
             do throws(JSONError) {
@@ -60,7 +60,7 @@ extension EntityCollection {
 }
 
 /// Selects entities of a kind.
-package struct ListWish: Sendable {
+package struct ListQuery: Sendable {
     package var prefix: String
     /// An SQLite expression over `id`, `revision` and `state`; empty: all.
     package var condition: String
@@ -85,10 +85,10 @@ extension KindQuestions {
     /// Entities by shard, and within a shard by the bytes of their ids; each page is current for its shard.
     ///
     /// If few entities match, a page may have fewer than `limit`, or none, and still not be the last: see `next`.
-    package func list(_ wish: ListWish, limit: Int) async throws(Failure) -> ListPage {
+    package func list(_ wish: ListQuery, limit: Int) async throws(Failure) -> ListPage {
         var place =
-            try wish.after.map { (text) throws(Failure) in try ListPlace(text, shards: shards) }
-            ?? ListPlace(shard: 0, id: [])
+            try wish.after.map { (text) throws(Failure) in try ListCursor(text, shards: shards) }
+            ?? ListCursor(shard: 0, id: [])
         let end = ContinuousClock.now + Self.pageTime
         var page = ListPage()
         var bytes = 0
@@ -112,11 +112,11 @@ extension KindQuestions {
                 }
                 page.entities.append(entity)
                 bytes += entity.state?.bytes.count ?? 0
-                last = ListPlace(shard: place.shard, id: Array(entity.id.utf8))
+                last = ListCursor(shard: place.shard, id: Array(entity.id.utf8))
             }
             place =
-                found.next.map { ListPlace(shard: place.shard, id: Array($0.utf8)) }
-                ?? ListPlace(shard: place.shard + 1, id: [])
+                found.next.map { ListCursor(shard: place.shard, id: Array($0.utf8)) }
+                ?? ListCursor(shard: place.shard + 1, id: [])
             if place.shard < shards, bytes >= Self.pageBytes || ContinuousClock.now >= end {
                 page.next = place.description
                 return page
@@ -131,7 +131,7 @@ extension KindQuestions {
 }
 
 /// The shard and entity after which a list continues.
-private struct ListPlace: CustomStringConvertible {
+private struct ListCursor: CustomStringConvertible {
     var shard: Int
     var id: [UInt8]
 

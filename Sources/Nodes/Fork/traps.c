@@ -1,6 +1,6 @@
 #define _GNU_SOURCE
-#include "marks.h"
-#include "rehearsal.h"
+#include "execution_file.h"
+#include "trial.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -59,7 +59,7 @@ void holdfast_last_words(const char *reason) {
   add(&line, reason);
   const unsigned char *page = holdfast_newest_mark();
   if (page && page[0] != 0) {
-    // Kind, entity and name, as `DecisionMark` writes them.
+    // Kind, entity and name, as `ExecutionFile` writes them.
     add(&line, page[0] == 2 ? "; it was answering a query: " : page[0] == 3 ? "; it was loading an entity: " : "; it was deciding a command: ");
     size_t offset = add_field(&line, page, 16);
     add_byte(&line, '/');

@@ -38,7 +38,7 @@ public final class EntityRoutes: Sendable {
         node: Node, configuration: GatewayConfiguration = GatewayConfiguration(address: "127.0.0.1:0")
     ) throws(NodeError) {
         responder = Responder(
-            node, configuration, access: try GatewayEntrance.access(configuration), security: node.security,
+            node, configuration, access: try GatewayPort.access(configuration), security: node.security,
             isLoopbackOnly: false)
         loop = GatewayLoop(MultiThreadedEventLoopGroup.singleton.next(), responder)
         ticking = Task { [responder] in await responder.tick() }

@@ -16,21 +16,21 @@ public final class Gateway: Service {
     private let responder: Responder
     /// The number of event loops. Each request is read, answered and written on its connection's loop.
     private static let threadsMax = 4
-    private let entrance: GatewayEntrance
+    private let entrance: GatewayPort
     private let listening = AsyncStream.makeStream(of: String.self)
 
     /// Uses TLS with the node's own certificate, if the node has one.
     ///
     /// - Throws: `NodeError.configuration` for an invalid address.
     public convenience init(node: Node, configuration: GatewayConfiguration) throws(NodeError) {
-        self.init(node: node, entrance: try GatewayEntrance(unreserved: configuration))
+        self.init(node: node, entrance: try GatewayPort(unreserved: configuration))
     }
 
-    package convenience init(node: Node, entrance: GatewayEntrance) {
+    package convenience init(node: Node, entrance: GatewayPort) {
         self.init(backend: node, entrance: entrance, security: node.security)
     }
 
-    init(backend: any GatewayBackend, entrance: GatewayEntrance, security: TransportSecurity? = nil) {
+    init(backend: any GatewayBackend, entrance: GatewayPort, security: TransportSecurity? = nil) {
         let configuration = entrance.configuration
         self.entrance = entrance
         responder = Responder(
@@ -69,7 +69,7 @@ public final class Gateway: Service {
             listeners = try await self.listeners(on: threads, port: reservation.port).get()
         } catch {
             try? await threads.shutdownGracefully()
-            throw GatewayEntrance.closed(entrance.listen, error)
+            throw GatewayPort.closed(entrance.listen, error)
         }
         listening.continuation.yield(
             NetworkAddress(host: entrance.listen.host, port: listeners[0].localAddress?.port ?? 0).description)

@@ -1,5 +1,4 @@
 public import HoldfastNode
-package import HoldfastTelemetry
 internal import HoldfastTransport
 public import Logging
 public import Tracing
@@ -56,7 +55,7 @@ public struct GatewayConfiguration: Sendable {
 /// A gateway's port and tokens.
 ///
 /// Created before the node, so that a node that cannot serve HTTP does not join a cluster first.
-package struct GatewayEntrance: Sendable {
+package struct GatewayPort: Sendable {
     package var configuration: GatewayConfiguration
     let listen: NetworkAddress
     /// Nil if the port needs no tokens.

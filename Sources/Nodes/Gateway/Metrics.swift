@@ -3,7 +3,6 @@ internal import HTTPTypes
 internal import HoldfastEngine
 internal import HoldfastNode
 internal import HoldfastPrimitives
-package import HoldfastTelemetry
 internal import HoldfastTransport
 internal import Synchronization
 
@@ -72,7 +71,7 @@ package struct Metric: Sendable {
     /// One sample for each kind and type of work.
     private init(
         _ name: String, work meaning: String, concern: String,
-        _ value: @escaping @Sendable (EngineStanding.Work) -> Sample.Value
+        _ value: @escaping @Sendable (EngineHealth.Work) -> Sample.Value
     ) {
         self.init(name, .gauge, ["kind", "type"], meaning, concern: concern) { scrape in
             scrape.node?.engine.work.map { Sample([$0.kind, $0.type], value($0)) }
@@ -288,7 +287,7 @@ package struct Metric: Sendable {
 
 extension NodeMeasurements {
     /// Those of entities; the directory has no name.
-    fileprivate var kinds: [KindTally.Counts] { engine.tally.kinds.filter { !$0.kind.isEmpty } }
+    fileprivate var kinds: [KindCounters.Counts] { engine.tally.kinds.filter { !$0.kind.isEmpty } }
 }
 
 /// Counts requests and their durations by route and status.

@@ -85,7 +85,7 @@ package struct CertificateTerm: Hashable, Sendable {
     package var begin: Int64
     package var end: Int64
 
-    package enum Standing: Hashable, Sendable { case early, valid, endsSoon, ended }
+    package enum Validity: Hashable, Sendable { case early, valid, endsSoon, ended }
 
     /// Warn this long before a certificate expires.
     private static let warningSeconds: Int64 = 14 * 86_400
@@ -97,7 +97,7 @@ package struct CertificateTerm: Hashable, Sendable {
     }
 
     /// - Parameter now: seconds since 1970.
-    package func standing(at now: Int64) -> Standing {
+    package func standing(at now: Int64) -> Validity {
         if now > end { return .ended }
         if now < begin { return .early }
         return end - now < Self.warningSeconds ? .endsSoon : .valid

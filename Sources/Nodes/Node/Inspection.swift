@@ -1,8 +1,9 @@
 internal import HoldfastDirectory
-public import HoldfastEngine
+package import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
+public import HoldfastProtocol
 public import HoldfastRaft
 package import HoldfastShards
 
@@ -10,7 +11,7 @@ package import HoldfastShards
 extension ClusterAccess {
     /// How far the node's log of the group goes.
     public func standing(of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)) async throws(Failure)
-        -> ReplicaStanding
+        -> ReplicaStatus
     {
         try await ask(group, node, .standing, timeout).decoded()
     }
@@ -41,7 +42,7 @@ extension ClusterAccess {
 
     /// The node rebuilds some of the group's states from their events.
     package func remake(_ entities: [[UInt8]], of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10))
-        async throws(Failure) -> RemakeReport
+        async throws(Failure) -> RebuildReport
     {
         try await ask(group, node, .remake(entities), timeout).decoded()
     }
@@ -66,14 +67,14 @@ extension ClusterAccess {
     /// - Returns: the shard's last entry, once everything answered before is committed.
     public func hold(
         _ group: GroupID, on node: NodeID, cut: UInt64, milliseconds: UInt32, timeout: Duration
-    ) async throws(Failure) -> CutPoint {
+    ) async throws(Failure) -> FencePoint {
         try await ask(group, node, .hold(cut: cut, milliseconds: milliseconds), timeout).decoded()
     }
 
     /// Ends a hold.
     /// - Throws: `cut-broken` if the hold was interrupted.
     public func release(_ group: GroupID, on node: NodeID, cut: UInt64, timeout: Duration) async throws(Failure)
-        -> CutPoint
+        -> FencePoint
     {
         try await ask(group, node, .release(cut: cut), timeout).decoded()
     }
@@ -136,7 +137,7 @@ extension KindQuestions {
 }
 
 /// The result of rebuilding states from their events.
-package struct RemadeStates: Sendable {
+package struct RebuiltStates: Sendable {
     package var entities = 0
     /// Nodes that have rebuilt all of theirs.
     package var nodes: Set<NodeID> = []
@@ -150,11 +151,11 @@ extension ClusterAccess {
     /// - Throws: `.notFound` for an entity that does not exist, `events-trimmed` if no node has all events. Then
     ///   nothing has changed.
     package func remake(_ entity: String?, of kind: String, timeout: Duration = .seconds(10)) async throws(Failure)
-        -> RemadeStates
+        -> RebuiltStates
     {
         let questions = try await questions(about: kind, timeout: timeout)
         let status = try await status(timeout: timeout)
-        var found = RemadeStates()
+        var found = RebuiltStates()
         if let entity {
             let id = try EntityID(entity)
             try await remake(
@@ -163,7 +164,7 @@ extension ClusterAccess {
                 throw Failure(.notFound, "nothing is known of “\(entity)”: there is nothing to make again")
             }
         } else {
-            for number in 0..<questions.shards { try await remakeAll(in: number, questions, status, &found, timeout) }
+            for number in 0..<questions.shards { try await rebuildAll(in: number, questions, status, &found, timeout) }
         }
         if found.nodes.isEmpty, let first = found.pending.min(by: { $0.key < $1.key }) {
             throw Failure(
@@ -173,8 +174,8 @@ extension ClusterAccess {
         return found
     }
 
-    private func remakeAll(
-        in number: Int, _ questions: KindQuestions, _ status: ClusterStatus, _ found: inout RemadeStates,
+    private func rebuildAll(
+        in number: Int, _ questions: KindQuestions, _ status: ClusterStatus, _ found: inout RebuiltStates,
         _ timeout: Duration
     ) async throws(Failure) {
         var selection = EntitySelection(limit: 64)
@@ -190,7 +191,7 @@ extension ClusterAccess {
     }
 
     private func remake(
-        _ entities: [[UInt8]], in shard: ShardID, _ status: ClusterStatus, _ found: inout RemadeStates,
+        _ entities: [[UInt8]], in shard: ShardID, _ status: ClusterStatus, _ found: inout RebuiltStates,
         _ timeout: Duration
     ) async throws(Failure) {
         guard let state = status.shards.first(where: { $0.shard == "\(shard)" }) else {

@@ -3,6 +3,7 @@ public import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJournal
 public import HoldfastPrimitives
+public import HoldfastProtocol
 internal import HoldfastRaft
 public import HoldfastShards
 public import HoldfastTransport
@@ -270,7 +271,7 @@ extension Node {
         let health = journal.health
         return try? await onLoop { core in
             NodeMeasurements(
-                node: core.engine.node, engine: core.engine.standing, transport: core.transport.statistics,
+                node: core.engine.node, engine: core.engine.health, transport: core.transport.statistics,
                 clients: core.transport.clientsConnected, journalLatency: core.journalLatency,
                 walBytes: health.walBytes, isWALHeld: health.isWALHeld, freeBytes: health.freeBytes)
         }
@@ -286,7 +287,7 @@ public struct NodeMeasurements: Sendable {
     /// The node's number.
     public var node: NodeID
     /// Groups, callers and peers.
-    public var engine: EngineStanding
+    public var engine: EngineHealth
     /// Connections.
     public var transport: TransportStatistics
     /// Clients connected on the cluster's own protocol.

@@ -20,7 +20,7 @@ package struct ConsistentCut {
         package var group: GroupID
         package var owner: NodeID
         package var voters: [NodeID]
-        package var point: CutPoint
+        package var point: FencePoint
     }
 
     package var cluster: UniqueID
@@ -69,7 +69,7 @@ package struct ConsistentCut {
             shards.append(
                 ShardEnd(
                     name: shard.shard, id: id, group: shard.group, owner: owner, voters: shard.voters,
-                    point: CutPoint(index: .zero, term: .zero, checksum: 0)))
+                    point: FencePoint(index: .zero, term: .zero, checksum: 0)))
         }
         guard !shards.isEmpty else {
             throw OperationFailure.noSuchThing("the cluster has no shards yet. There is nothing to back up.")
@@ -113,17 +113,17 @@ package struct ConsistentCut {
     /// Asks all shards' owners at once.
     private static func each(
         _ shards: inout [ShardEnd], _ pause: Duration = .zero,
-        _ ask: @escaping @Sendable (ShardEnd) async throws(Failure) -> CutPoint
+        _ ask: @escaping @Sendable (ShardEnd) async throws(Failure) -> FencePoint
     ) async throws {
         let asked = shards
-        let points = try await withThrowingTaskGroup(of: (Int, CutPoint).self) { group in
+        let points = try await withThrowingTaskGroup(of: (Int, FencePoint).self) { group in
             for (position, shard) in asked.enumerated() {
                 group.addTask {
                     try await ContinuousClock().sleep(for: pause * position)
                     return (position, try await ask(shard))
                 }
             }
-            var points: [(Int, CutPoint)] = []
+            var points: [(Int, FencePoint)] = []
             for try await point in group { points.append(point) }
             return points
         }
@@ -254,7 +254,7 @@ struct ClusterCopy {
     }
 
     /// Waits until the node has the cut's last entry on its disk.
-    private func reach(_ end: LogIndex, of group: GroupID, on node: NodeID) async throws(Failure) -> ReplicaStanding {
+    private func reach(_ end: LogIndex, of group: GroupID, on node: NodeID) async throws(Failure) -> ReplicaStatus {
         let clock = ContinuousClock()
         let limit = clock.now + Self.timeLimit
         while true {

@@ -73,7 +73,7 @@ package struct ClusterVerification {
         _ shard: ClusterStatus.ShardState, on nodes: [NodeID], _ report: inout Report,
         progress: @escaping @Sendable (Int64) -> Void
     ) async throws {
-        var replicas: [(node: NodeID, log: ReplicaStanding)] = []
+        var replicas: [(node: NodeID, log: ReplicaStatus)] = []
         for node in nodes {
             do throws(Failure) {
                 replicas.append((node, try await cluster.standing(of: shard.group, on: node, timeout: limit)))

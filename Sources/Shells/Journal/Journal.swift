@@ -1,6 +1,7 @@
 public import HoldfastEngine
 package import HoldfastEntities
 public import HoldfastPrimitives
+public import HoldfastProtocol
 public import HoldfastShards
 public import Logging
 
@@ -32,7 +33,7 @@ public final class Journal: Sendable {
         let bulkReader = try JournalReader(path: file.path, index: file.index, options: options)
         let listReader = try JournalReader(path: file.path, index: file.index, options: options)
         logger.info(
-            "The journal is open.",
+            "the journal is open",
             metadata: [
                 "path": "\(file.path)", "sqlite": "\(JournalFile.sqliteVersion)", "groups": "\(recovery.groups.count)",
                 "start-counter": "\(recovery.identity.starts.count)",

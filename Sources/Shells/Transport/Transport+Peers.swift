@@ -6,7 +6,7 @@ import NIOCore
 extension Transport {
     /// Sets the nodes to keep streams to; this one is ignored. Dials new ones, drops removed ones, and uses changed
     /// addresses.
-    public func setPeers(_ nodes: [Peer]) {
+    public func setPeers(_ nodes: [PeerEndpoint]) {
         loop.preconditionInEventLoop()
         precondition(!isClosed, "the transport is closed")
         let others = nodes.filter { $0.node != identity.node }
@@ -22,7 +22,7 @@ extension Transport {
         for peer in others { dial(peer) }
     }
 
-    private func dial(_ peer: Peer) {
+    private func dial(_ peer: PeerEndpoint) {
         let streams = streams(of: peer.node)
         guard let main = streams.main, let bulk = streams.bulk else {
             let main = Dialer(to: peer, isBulk: false, transport: self)
@@ -142,7 +142,7 @@ extension Transport {
                 ])
         }
         if let rejection = error.rejection {
-            notify(.rejected(Peer(node: dialer.node, address: dialer.address), rejection))
+            notify(.rejected(PeerEndpoint(node: dialer.node, address: dialer.address), rejection))
         }
     }
 }

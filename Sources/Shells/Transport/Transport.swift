@@ -191,7 +191,7 @@ public final class Transport {
         case lost(NodeID)
         case writable(NodeID, isBulk: Bool)
         case clientGone(ConnectionID)
-        case rejected(Peer, Rejection)
+        case rejected(PeerEndpoint, Rejection)
     }
 
     func notify(_ notice: Notice) {

@@ -38,7 +38,7 @@ public protocol TransportDelegate: AnyObject {
 
     /// `peer` rejected our handshake, or another node answers at its address. Called after every attempt; the transport
     /// tries again after growing pauses. Not called when this side rejects the other.
-    func rejected(by peer: Peer, _ rejection: Rejection)
+    func rejected(by peer: PeerEndpoint, _ rejection: Rejection)
 
     /// Everything readable in this turn has been delivered: step the engine and flush.
     func readCycleEnded()
@@ -57,7 +57,7 @@ public enum PeerDirection: Hashable, Sendable {
 }
 
 /// Another node and where it listens.
-public struct Peer: Hashable, Sendable {
+public struct PeerEndpoint: Hashable, Sendable {
     public var node: NodeID
     public var address: NetworkAddress
 

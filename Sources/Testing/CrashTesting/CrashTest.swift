@@ -1,10 +1,11 @@
 internal import Foundation
 internal import HoldfastDirectory
-package import HoldfastEngine
+internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastNode
 package import HoldfastPrimitives
 internal import HoldfastProcesses
+package import HoldfastProtocol
 internal import Logging
 internal import Synchronization
 

@@ -285,7 +285,7 @@ extension EntryRecord {
     /// Only what the check of callers' histories needs; sessions of callers are not distinguished.
     fileprivate init(_ row: JournalScan.Row) {
         var request = row.key.map(RequestID.key)
-        if let client = row.sessionClient, row.sessionOpened == SessionRequest.laneOpened {
+        if let client = row.sessionClient, row.sessionOpened == SessionRequest.channelEpoch {
             request = .session(
                 SessionRequest(
                     client: client, opened: row.sessionOpened, number: UInt64(bitPattern: row.requestNumber),

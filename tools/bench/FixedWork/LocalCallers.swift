@@ -2,6 +2,7 @@ import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 
 /// Callers over the cluster's counters, each with one request under way: what a client's loop puts on the wire, without
 /// the wire.

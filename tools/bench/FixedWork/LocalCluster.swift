@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import HoldfastProtocol
 
 /// Three nodes in one thread: the same work takes the same instructions, whatever else the machine does.
 final class LocalCluster {

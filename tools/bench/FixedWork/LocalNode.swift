@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastJournal
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastShards
 
 /// A node's engine on a real journal, without threads: every batch is written before the turn that made it ends.

@@ -2,6 +2,7 @@ internal import HoldfastCrashTesting
 internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastSimulator
 internal import Synchronization
 

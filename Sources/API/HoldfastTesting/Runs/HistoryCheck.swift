@@ -181,7 +181,7 @@ extension EntryRecord {
     var isOfShard: Bool {
         guard let details else { return false }
         return switch request {
-        case .session(let request): request.isLane
+        case .session(let request): request.isFromShard
         case .key: false
         case nil: !details.actions.isEmpty
         }
@@ -194,7 +194,7 @@ private struct MessageNumber: Hashable {
     var number: UInt64
 
     init?(_ record: EntryRecord) {
-        guard case .session(let request)? = record.request, request.isLane else { return nil }
+        guard case .session(let request)? = record.request, request.isFromShard else { return nil }
         (lane, number) = (request.client, request.number)
     }
 }

@@ -129,7 +129,7 @@ extension Planner {
         let order = GroupOrder(
             group: group.group, leader: group.leader, term: group.term,
             configurationIndex: group.configurationIndex, action: action)
-        let isSafe = order.verdict(at: group, isAlive: isAlive) == .obey
+        let isSafe = order.validity(at: group, isAlive: isAlive) == .obey
         return isSafe || settings.broken.contains(.obeyUnsafeOrders) ? order : nil
     }
 }

@@ -9,7 +9,7 @@ public enum Step: Hashable, Sendable {
 }
 
 /// A change that a group's leader is asked to begin. Late or duplicate orders have no effect: see
-/// `verdict(at:isAlive:)`.
+/// `validity(at:isAlive:)`.
 public struct GroupOrder: Hashable, Codable, Sendable {
     public var group: GroupID
     /// The node that gets the order.
@@ -36,7 +36,7 @@ public struct GroupOrder: Hashable, Codable, Sendable {
         self.action = action
     }
 
-    public enum Verdict: String, Hashable, Sendable {
+    public enum Validity: String, Hashable, Sendable {
         case obey
         /// The group has changed since, or a change is under way.
         case stale
@@ -62,7 +62,7 @@ extension GroupOrder {
     /// - Parameters:
     ///   - report: what the leader would report of its group now.
     ///   - isAlive: whether this leader has heard a node recently.
-    public func verdict(at report: GroupReport, isAlive: (NodeID) -> Bool) -> Verdict {
+    public func validity(at report: GroupReport, isAlive: (NodeID) -> Bool) -> Validity {
         guard report.group == group, report.leader == leader, report.term == term,
             report.configurationIndex == configurationIndex, report.isSettled
         else { return .stale }

@@ -1,6 +1,7 @@
 internal import DequeModule
 internal import HoldfastEntities
 internal import HoldfastPrimitives
+public import HoldfastProtocol
 internal import HoldfastShards
 
 /// Which requests this node takes on, and when (hazard floods).
@@ -13,7 +14,7 @@ struct Admission {
     private(set) var count = 0
     private(set) var bytes = 0
     /// Requests that arrived when the node had no time for them, each with its arrival time.
-    private(set) var backlog: Deque<(pending: Pending, since: Instant)> = []
+    private(set) var backlog: Deque<(pending: OpenRequest, since: Instant)> = []
     /// Since `measuredSince`.
     private var begun = 0
     private var measuredSince = Instant.zero
@@ -42,12 +43,12 @@ struct Admission {
         bytes -= freed
     }
 
-    fileprivate mutating func wait(_ pending: consuming Pending, now: Instant) {
+    fileprivate mutating func wait(_ pending: consuming OpenRequest, now: Instant) {
         if backlog.isEmpty { (begun, measuredSince) = (0, now) }
         backlog.append((pending, now))
     }
 
-    fileprivate mutating func next() -> (pending: Pending, since: Instant)? { backlog.popFirst() }
+    fileprivate mutating func next() -> (pending: OpenRequest, since: Instant)? { backlog.popFirst() }
 
     fileprivate mutating func noteBegun(now: Instant) {
         begun += 1
@@ -68,11 +69,11 @@ struct Admission {
 extension Engine {
     /// Takes a request made in this process; the answer comes with `token` in `EngineOutputs.localResponses`.
     public func request(_ request: Request, token: UInt64) {
-        admit(Pending(request: request, origin: .local(token), hops: 0, arrived: now))
+        admit(OpenRequest(request: request, origin: .local(token), hops: 0, arrived: now))
     }
 
     /// Refuses early, while nothing has happened, rather than queue without bound.
-    func admit(_ pending: consuming Pending) {
+    func admit(_ pending: consuming OpenRequest) {
         pending.origin.bytes = pending.request.payloadBytes
         guard
             admission.enter(
@@ -81,7 +82,8 @@ extension Engine {
             return respond(to: pending.origin, .failed(.overloaded))
         }
         // Clients cannot use the numbers under which shards send each other messages.
-        if case .command(let command) = pending.request, case .session(let session) = command.request, session.isLane,
+        if case .command(let command) = pending.request, case .session(let session) = command.request,
+            session.isFromShard,
             !pending.origin.isPeer
         {
             return respond(
@@ -95,7 +97,7 @@ extension Engine {
     public var hasBacklog: Bool { !admission.backlog.isEmpty }
 
     /// Begins a request that has just arrived, or whose wait is over.
-    func begin(_ pending: consuming Pending) {
+    func begin(_ pending: consuming OpenRequest) {
         // Questions about the cluster are answered at once, so that an operator can see why the node is busy.
         if case .cluster = pending.request { return dispatch(pending) }
         if hasBacklog || isTurnOver() { return admission.wait(pending, now: now) }
@@ -119,7 +121,7 @@ extension Engine {
 }
 
 /// A caller's request on its way.
-struct Pending {
+struct OpenRequest {
     var request: Request
     var origin: Origin
     var hops: UInt8
@@ -145,7 +147,7 @@ struct Origin: Hashable {
         /// The owner of this group, which compares the replicas' states, asks about the one on this node.
         case comparison(GroupID, NodeID)
         /// This node, which rebuilds the group's states that other code made.
-        case renewal(GroupID)
+        case migration(GroupID)
         /// The engine itself: the answer is dropped.
         case none
     }
@@ -176,7 +178,7 @@ struct Origin: Hashable {
     var isCounted: Bool {
         switch caller {
         case .client, .peer, .local: true
-        case .work, .comparison, .renewal, .announcement, .none: false
+        case .work, .comparison, .migration, .announcement, .none: false
         }
     }
 }

@@ -2,6 +2,7 @@ internal import DequeModule
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+package import HoldfastProtocol
 internal import HoldfastRaft
 
 /// Answers that change nothing: queries, refusals, replies without events.
@@ -10,12 +11,12 @@ internal import HoldfastRaft
 /// confirmed, in a round begun after the request arrived, that this node leads (hazards stale-leader, dirty-read; Raft
 /// thesis §6.4).
 extension Engine {
-    func respondOnceConfirmed(_ response: Response, after: LogIndex, for pending: Pending, in replica: Replica) {
+    func respondOnceConfirmed(_ response: Response, after: LogIndex, for pending: OpenRequest, in replica: Replica) {
         respondOnceConfirmed(.response(response), after: after, for: pending, in: replica)
     }
 
     func respondOnceConfirmed(
-        _ content: UnconfirmedAnswer.Content, after: LogIndex, for pending: Pending, in replica: Replica
+        _ content: UnconfirmedAnswer.Content, after: LogIndex, for pending: OpenRequest, in replica: Replica
     ) {
         var origin = pending.origin
         if case .response(let response) = content, origin.isCounted {
@@ -86,7 +87,7 @@ extension Engine {
         case .none: return
         case .announcement: return announced(response)
         case .comparison(let group, let member): return compared(group, member, response)
-        case .renewal(let group): return renewalAnswered(group, response)
+        case .migration(let group): return migrationListed(group, response)
         case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)
         case .client(let client, let correlation):
             clients.answer(client, correlation, response, settings)

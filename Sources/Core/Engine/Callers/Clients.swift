@@ -1,5 +1,6 @@
 internal import HoldfastEntities
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 
 /// A client's connection to this node, by a number that is not used again while the process runs.
 public struct ClientID: RawRepresentable, Hashable, Sendable {
@@ -129,7 +130,7 @@ extension Engine {
                 request = .command(named)
             }
             admit(
-                Pending(
+                OpenRequest(
                     request: request, origin: .client(client, correlation: correlation), hops: 0, arrived: now))
         }
     }

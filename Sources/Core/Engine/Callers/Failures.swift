@@ -1,5 +1,6 @@
 internal import HoldfastEntities
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// The engine's error messages: what happened, whether anything was done, and what to do.
@@ -7,7 +8,7 @@ extension RequestFailure {
     /// A shard's reason for not executing a request.
     init(rejection: Failure, by shard: ShardMachine? = nil) {
         self.init(rejection.code == .overloaded ? .notCommitted : .invalid, rejection)
-        if rejection.code == .sessionExpired { place = shard?.nextSessionPlace }
+        if rejection.code == .sessionExpired { place = shard?.nextSessionEpoch }
     }
 
     static let leadershipLost = RequestFailure(

@@ -1,6 +1,7 @@
 package import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
+public import HoldfastProtocol
 internal import HoldfastShards
 
 /// A walk over a shard's committed entries: the events to look for, in the form of the code that serves the shard, and
@@ -10,7 +11,7 @@ public struct FeedWalk {
     private let hasErasures: Bool
     private let form: EventForm?
     private let limit: Int
-    private var place: LogPlace
+    private var place: LogCursor
     private var page = FeedPageWriter()
     /// Whether the last entry has more events than there was room for.
     private var isCut = false
@@ -21,10 +22,10 @@ public struct FeedWalk {
     public var isFull: Bool { isCut || page.count >= limit }
 
     /// - Parameter place: the walk begins after it.
-    public init(_ selection: EventSelection, from place: LogPlace) { self.init(selection, from: place, as: nil) }
+    public init(_ selection: EventSelection, from place: LogCursor) { self.init(selection, from: place, as: nil) }
 
     /// - Parameter form: nil to show events as they are stored.
-    package init(_ selection: EventSelection, from place: LogPlace, as form: EventForm?) {
+    package init(_ selection: EventSelection, from place: LogCursor, as form: EventForm?) {
         self.form = form
         types = Set(selection.types).subtracting([FeedEvent.erased])
         hasErasures = selection.types.contains(FeedEvent.erased)
@@ -34,7 +35,7 @@ public struct FeedWalk {
 
     /// Takes the next entry: each index once, in order.
     public mutating func take(_ entry: Entry) {
-        let end = LogPlace(index: entry.index, term: entry.term)
+        let end = LogCursor(index: entry.index, term: entry.term)
         // An unreadable record was stored as it came; it has no events that anyone could read.
         if entry.type == .record {
             isCut = !entry.payload.withUnsafeBytes { payload in
@@ -45,7 +46,7 @@ public struct FeedWalk {
     }
 
     /// - Returns: whether there was room for all of its events.
-    private mutating func take(_ record: BorrowedRecord, _ entry: Entry, _ end: LogPlace) -> Bool {
+    private mutating func take(_ record: BorrowedRecord, _ entry: Entry, _ end: LogCursor) -> Bool {
         var number = 0
         // A record without an entity has no events.
         if record.entity.isEmpty {
@@ -71,7 +72,7 @@ public struct FeedWalk {
 
     /// Adds an event of older code in the form of `form`: as one event, several or none.
     private mutating func add(
-        _ event: [UInt8], _ number: Int, of record: BorrowedRecord, _ end: LogPlace, _ version: UInt32,
+        _ event: [UInt8], _ number: Int, of record: BorrowedRecord, _ end: LogCursor, _ version: UInt32,
         as form: EventForm
     ) -> Bool {
         guard number >= Int(place.passed) else { return true }
@@ -95,7 +96,7 @@ public struct FeedWalk {
     }
 
     private mutating func add(
-        _ event: UnsafeRawBufferPointer, _ number: Int, of record: BorrowedRecord, _ end: LogPlace
+        _ event: UnsafeRawBufferPointer, _ number: Int, of record: BorrowedRecord, _ end: LogCursor
     ) -> Bool {
         guard number >= Int(place.passed) else { return true }
         guard page.count < limit else { return false }
@@ -104,7 +105,7 @@ public struct FeedWalk {
     }
 
     private mutating func write(
-        _ event: UnsafeRawBufferPointer, _ number: Int, of record: BorrowedRecord, _ end: LogPlace, _ version: UInt32
+        _ event: UnsafeRawBufferPointer, _ number: Int, of record: BorrowedRecord, _ end: LogCursor, _ version: UInt32
     ) {
         if let metadata = record.details?.metadata, !metadata.elementsEqual(caller.metadata) {
             caller.metadata = Array(metadata)

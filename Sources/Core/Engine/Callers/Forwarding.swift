@@ -1,6 +1,7 @@
 internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -122,7 +123,7 @@ extension Engine {
     /// Hops that a request may take between nodes: one to a member of the group, one more to its leader.
     private static let hopsMax: UInt8 = 2
 
-    func forward(_ pending: Pending, to group: GroupID) {
+    func forward(_ pending: OpenRequest, to group: GroupID) {
         guard pending.hops < Self.hopsMax, let target = target(for: group) else {
             let kind = pending.request.kind
             return respond(to: pending.origin, .failed(kind.map(isRun) ?? true ? .noOwner : .noRunner(of: kind!)))
@@ -130,7 +131,7 @@ extension Engine {
         forward(pending, to: target, of: group)
     }
 
-    func forward(_ pending: Pending, to target: NodeID, of group: GroupID) {
+    func forward(_ pending: OpenRequest, to target: NodeID, of group: GroupID) {
         guard forwarded.hasRoom(for: pending.origin, at: target, settings) else {
             return respond(to: pending.origin, .failed(.overloaded))
         }
@@ -168,7 +169,7 @@ extension Engine {
             var origin = item.origin
             origin.reroutes += 1
             if case .command = again { origin.isDoubtful = !settings.broken.contains(.trustAfterReroute) }
-            begin(Pending(request: again, origin: origin, hops: item.hops, arrived: item.arrived))
+            begin(OpenRequest(request: again, origin: origin, hops: item.hops, arrived: item.arrived))
         }
     }
 

@@ -1,5 +1,6 @@
 package import HoldfastEntities
 public import HoldfastPrimitives
+public import HoldfastProtocol
 public import HoldfastShards
 
 /// A read of the journal for a caller. The shell answers it with `Engine.readEnded`.

@@ -1,11 +1,12 @@
 internal import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 public import HoldfastRaft
 
 /// Answers to operators' tools. The shell reads what is on disk.
 extension Engine {
-    func dispatch(_ pending: Pending, _ inquiry: ReplicaInquiry) {
+    func dispatch(_ pending: OpenRequest, _ inquiry: ReplicaInquiry) {
         if case .remake = inquiry.question, inquiry.node != node, pending.hops == 0, isFit(inquiry.node) {
             return forward(pending, to: inquiry.node, of: inquiry.group)
         }
@@ -15,7 +16,7 @@ extension Engine {
         let committed = min(replica.raft.commit, replica.raft.durableIndex)
         switch inquiry.question {
         case .standing:
-            let standing = ReplicaStanding(
+            let standing = ReplicaStatus(
                 term: replica.raft.term, isLeader: replica.servingTerm != nil, first: replica.raft.firstAvailable,
                 committed: committed)
             respond(to: pending.origin, .json(standing))
@@ -56,7 +57,7 @@ extension RequestFailure {
 struct BackupFence {
     fileprivate let backup: UInt64
     /// The last entry before the fence.
-    fileprivate let point: CutPoint
+    fileprivate let point: FencePoint
     /// Fences expire, as the backup that asked for them may have ended.
     fileprivate let until: Instant
 }
@@ -65,14 +66,14 @@ extension Engine {
     func isFenced(_ replica: Replica) -> Bool { replica.fence.map { $0.until > now } ?? false }
 
     /// The backup includes everything proposed before, so the answer comes when that is committed.
-    func fence(_ replica: Replica, for backup: UInt64, _ milliseconds: UInt32, _ pending: Pending) {
+    func fence(_ replica: Replica, for backup: UInt64, _ milliseconds: UInt32, _ pending: OpenRequest) {
         guard let term = replica.servingTerm, replica.shard != nil else {
             return refuseFence(pending, "node \(node) does not own it")
         }
         if replica.fence?.backup != backup {
             guard !isFenced(replica) else { return refuseFence(pending, "another backup is under way") }
             let last = replica.raft.lastIndex
-            let point = CutPoint(index: last, term: term, checksum: replica.raft.checksum(at: last) ?? 0)
+            let point = FencePoint(index: last, term: term, checksum: replica.raft.checksum(at: last) ?? 0)
             let time = Span.milliseconds(Int64(min(milliseconds, ReplicaInquiry.holdMillisecondsMax)))
             replica.fence = BackupFence(backup: backup, point: point, until: now + time)
         }
@@ -82,7 +83,7 @@ extension Engine {
 
     /// The answer waits for a quorum round that begins now, after every shard of the backup was fenced. If this node still
     /// leads in the same term, nobody else can have committed anything meanwhile.
-    func unfence(_ replica: Replica, for backup: UInt64, _ pending: Pending) {
+    func unfence(_ replica: Replica, for backup: UInt64, _ pending: OpenRequest) {
         guard let fence = replica.fence, fence.backup == backup else {
             return refuseFence(pending, "its commands have resumed already")
         }
@@ -105,7 +106,7 @@ extension Engine {
         for pending in replica.callers.takeQueue() { begin(pending) }
     }
 
-    private func refuseFence(_ pending: Pending, _ reason: String) {
+    private func refuseFence(_ pending: OpenRequest, _ reason: String) {
         let message = "the shard's commands cannot be suspended for the backup: \(reason)"
         respond(to: pending.origin, .failed(RequestFailure(.invalid, Failure.Code("cut-broken"), message)))
     }

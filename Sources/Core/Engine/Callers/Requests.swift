@@ -2,6 +2,7 @@ internal import DequeModule
 internal import HoldfastDirectory
 internal import HoldfastEntities
 public import HoldfastPrimitives
+public import HoldfastProtocol
 internal import HoldfastRaft
 public import HoldfastShards
 
@@ -13,7 +14,7 @@ extension Engine {
     }
 
     /// Keeps a request until its shard has an owner, or until a backup's fence ends.
-    func enqueue(_ pending: Pending, in replica: Replica) {
+    func enqueue(_ pending: OpenRequest, in replica: Replica) {
         // Nobody knows when a lost majority will return.
         if replica.majority.isLost {
             return respond(to: pending.origin, .failed(.noMajority(replica, lost: lostVoters(of: replica))))
@@ -23,7 +24,7 @@ extension Engine {
         }
     }
 
-    func dispatch(_ pending: Pending) {
+    func dispatch(_ pending: OpenRequest) {
         switch pending.request {
         case .command(let command): dispatch(pending, kind: command.kind, entity: command.entity, isLocal: false)
         case .query(let query):
@@ -35,7 +36,7 @@ extension Engine {
         }
     }
 
-    private func dispatch(_ pending: Pending, kind: String, entity: [UInt8], isLocal: Bool) {
+    private func dispatch(_ pending: OpenRequest, kind: String, entity: [UInt8], isLocal: Bool) {
         guard Limits.entityIDBytes.contains(entity.count), isUTF8(entity) else {
             return respond(to: pending.origin, .failed(.invalidEntityID(entity)))
         }
@@ -45,7 +46,7 @@ extension Engine {
         dispatch(pending, to: group, isLocal: isLocal)
     }
 
-    func dispatch(_ pending: Pending, to group: GroupID, isLocal: Bool) {
+    func dispatch(_ pending: OpenRequest, to group: GroupID, isLocal: Bool) {
         guard let replica = replica(group) else { return forward(pending, to: group) }
         if pending.work != nil, replica.servingTerm == nil { return respond(to: pending.origin, .failed(.moving)) }
         if replica.transfers.installing != nil { return enqueue(pending, in: replica) }
@@ -58,7 +59,7 @@ extension Engine {
     }
 
     /// Only the coordinator can know that a kind does not exist: any other node may not have heard of it yet.
-    func denyKind(_ kind: String, _ pending: Pending) {
+    func denyKind(_ kind: String, _ pending: OpenRequest) {
         guard let directory = directoryReplica, directory.servingTerm != nil else {
             return forward(pending, to: .directory)
         }
@@ -70,7 +71,7 @@ extension Engine {
     }
 
     /// This node leads the shard: decide, or answer.
-    func submit(_ pending: Pending, to replica: Replica) {
+    func submit(_ pending: OpenRequest, to replica: Replica) {
         if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
         switch pending.request {
         case .command(let command):
@@ -86,7 +87,7 @@ extension Engine {
         }
     }
 
-    func decide(_ command: EntityCommand, _ pending: Pending, _ replica: Replica) {
+    func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         var request = asked(command)
@@ -175,7 +176,7 @@ extension Engine {
                 entity: query.entity, query: query.name, payload: query.payload, on: view)
     }
 
-    private func askLocally(_ pending: Pending, _ replica: Replica) {
+    private func askLocally(_ pending: OpenRequest, _ replica: Replica) {
         if case .history(let history) = pending.request {
             if let failure = erased(history, replica) { return respond(to: pending.origin, .failed(failure)) }
             return load(history, for: pending.origin, from: replica)
@@ -186,7 +187,7 @@ extension Engine {
     }
 
     /// Answers a query; first in a forked copy, if a process that had it was lost.
-    private func ask(_ query: EntityQuery, _ pending: Pending, _ replica: Replica, isLocal: Bool) {
+    private func ask(_ query: EntityQuery, _ pending: OpenRequest, _ replica: Replica, isLocal: Bool) {
         let view: StateView = isLocal ? .committed : .newest
         let isKnown = crashGuard.wasRunning(Execution(query), now: now)
         if pending.trial == .fatal || (isKnown && crashGuard.isRefused(Execution(query), now: now)) {
@@ -251,7 +252,7 @@ extension Engine {
         if replica.callers.want(load), isFirst { due.loads.append(replica) }
     }
 
-    func park(_ pending: Pending, _ load: LoadRequest, _ replica: Replica) {
+    func park(_ pending: OpenRequest, _ load: LoadRequest, _ replica: Replica) {
         var (pending, load) = (pending, load)
         if pending.wasParked {
             // A part was missing and has been loaded, but another was evicted meanwhile: now load everything at once.
@@ -301,9 +302,9 @@ extension Engine {
             return fail("the journal's state of group \(group) and its log do not fit: \(error)")
         }
         crashGuard.didRun()
-        if request.isRemake { remade(request, result, replica) }
+        if request.isRebuild { remade(request, result, replica) }
         // Before the next item is taken in: together they may need more room than there is.
         for pending in replica.callers.takeParked(request) { dispatch(pending) }
-        if replica.renewal.isUnderWay { renewalLoaded(request.entity, result, replica) }
+        if replica.migration.isUnderWay { migrationLoaded(request.entity, result, replica) }
     }
 }

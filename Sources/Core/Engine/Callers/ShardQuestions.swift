@@ -2,12 +2,13 @@ internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
 /// Lists of a shard's entities and pages of its events: the journal's data merged with newer data in memory.
 extension Engine {
-    func dispatch(_ pending: Pending, _ question: ShardQuestion) {
+    func dispatch(_ pending: OpenRequest, _ question: ShardQuestion) {
         guard let kind = router.kinds[question.kind] else { return denyKind(question.kind, pending) }
         guard question.shard < UInt32(clamping: kind.shards) else {
             return respond(to: pending.origin, .failed(.noShard(question.shard, of: kind.name, count: kind.shards)))
@@ -16,20 +17,20 @@ extension Engine {
     }
 
     /// This node leads the shard. For linearizable answers it first confirms that it still does.
-    func answer(_ question: ShardQuestion, _ pending: Pending, _ replica: Replica) {
+    func answer(_ question: ShardQuestion, _ pending: OpenRequest, _ replica: Replica) {
         switch question.topic {
         case .entities(let selection):
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
         case .events: break
         case .work(let after, let isParkedOnly):
-            return tellWork(pending, replica, after: after, isParkedOnly: isParkedOnly)
+            return listWork(pending, replica, after: after, isParkedOnly: isParkedOnly)
         case .settle(let work, let isDropped): return settleWork(pending, replica, work, isDropped: isDropped)
-        case .code: return tellCode(pending, replica)
+        case .code: return answerVersions(pending, replica)
         case .traces: break
         case .erase(let entity, let traces): return erase(entity, traces, pending, replica)
-        case .erasure(let index): return tellErasure(index, pending, replica)
+        case .erasure(let index): return answerErasureProgress(index, pending, replica)
         case .activate(let version, let isDryRun): return activate(version, isDryRun: isDryRun, pending, replica)
-        case .mark: return mark(pending, replica)
+        case .mark: return answerComparisonPoint(pending, replica)
         case .erasures(let first):
             return respondOnceConfirmed(
                 .json(replica.shard?.erasures(from: first)), after: replica.applied, for: pending, in: replica)
@@ -67,7 +68,7 @@ extension Engine {
         case .work, .settle, .code, .erase, .erasure, .activate, .mark, .erasures:
             return respond(to: origin, .failed(.notLeader))
         case .events(let selection):
-            let end = LogPlace(index: replica.applied, term: shard.appliedTerm)
+            let end = LogCursor(index: replica.applied, term: shard.appliedTerm)
             // A reader at the end needs nothing from the disk.
             if selection.start == .end || selection.start == .after(end) {
                 return respond(to: origin, .document(FeedPage(through: end, isLast: true).encoded()))
@@ -91,7 +92,7 @@ extension RequestFailure {
 
 /// Erases entities, and reports which replicas have removed them from their journals.
 extension Engine {
-    func erase(_ entity: [UInt8], _ traces: [UInt8], _ pending: Pending, _ replica: Replica) {
+    func erase(_ entity: [UInt8], _ traces: [UInt8], _ pending: OpenRequest, _ replica: Replica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         guard !disk.isImpaired else { return respond(to: pending.origin, .failed(disk.failure)) }
         guard let traces = try? JSON.decode(ShardMachine.Traces.self, from: traces) else {
@@ -127,13 +128,13 @@ extension Engine {
         }
     }
 
-    private func tell(_ receipt: some Encodable, after index: LogIndex, _ pending: Pending, _ replica: Replica) {
+    private func tell(_ receipt: some Encodable, after index: LogIndex, _ pending: OpenRequest, _ replica: Replica) {
         respondOnceConfirmed(.json(receipt), after: index, for: pending, in: replica)
     }
 
     /// A member that has a checkpoint behind the erasure has removed everything before it from its journal.
-    func tellErasure(_ index: LogIndex, _ pending: Pending, _ replica: Replica) {
-        var standing = ErasureStanding(clean: [], pending: [])
+    func answerErasureProgress(_ index: LogIndex, _ pending: OpenRequest, _ replica: Replica) {
+        var standing = ErasureProgress(clean: [], pending: [])
         for member in replica.raft.configuration.members {
             let written = member == node ? replica.checkpoints.written : replica.checkpoints.held[member] ?? .zero
             if written >= index {
@@ -141,7 +142,7 @@ extension Engine {
             } else {
                 let isHere = member == node || isFit(member)
                 standing.pending.append(
-                    ErasureStanding.Pending(
+                    ErasureProgress.PendingNode(
                         node: member, reason: isHere ? "it has not wiped its journal yet" : "it cannot be reached"))
             }
         }

@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Callers who wait for one replica: for a commit, for proof that it leads, for the journal, or for an owner.
@@ -12,23 +13,23 @@ struct WaitingCallers {
     private(set) var confirmed: [UnconfirmedAnswer] = []
     private var lastRound: UInt64 = 0
     /// Requests that wait until an entity or an idempotency key is loaded from the journal.
-    private(set) var parked: [LoadRequest: [Pending]] = [:]
+    private(set) var parked: [LoadRequest: [OpenRequest]] = [:]
     /// The loads that the journal has not been asked for yet.
     private var loadsWanted: [LoadRequest] = []
     /// Requests that wait for a leader, or for the end of a backup's fence.
-    private(set) var queue: [Pending] = []
+    private(set) var queue: [OpenRequest] = []
     private(set) var queueBytes = 0
 
     // MARK: For a commit
 
-    mutating func wait(forEntry index: LogIndex, _ term: Term, _ pending: borrowing Pending) {
+    mutating func wait(forEntry index: LogIndex, _ term: Term, _ pending: borrowing OpenRequest) {
         entries.append(Waiter(index: index, term: term, origin: pending.origin, arrived: pending.arrived))
     }
 
     /// A retry of a command that is in the log and not yet committed: it waits for the original's answer.
     ///
     /// - Complexity: O(log n), as a slow shard has thousands of callers that retry.
-    mutating func attach(_ pending: borrowing Pending, to index: LogIndex, _ term: Term) {
+    mutating func attach(_ pending: borrowing OpenRequest, to index: LogIndex, _ term: Term) {
         var (position, end) = (0, entries.count)
         while position < end {
             let middle = (position + end) / 2
@@ -115,12 +116,12 @@ struct WaitingCallers {
         return true
     }
 
-    mutating func park(_ pending: Pending, until load: LoadRequest) { parked[load]?.append(pending) }
+    mutating func park(_ pending: OpenRequest, until load: LoadRequest) { parked[load]?.append(pending) }
 
     /// What requests wait for, in an order that the same run repeats.
     var loads: [LoadRequest] { parked.keys.sorted { ($0.entity, $0.key ?? []) < ($1.entity, $1.key ?? []) } }
 
-    mutating func takeParked(_ load: LoadRequest) -> [Pending] { parked.removeValue(forKey: load) ?? [] }
+    mutating func takeParked(_ load: LoadRequest) -> [OpenRequest] { parked.removeValue(forKey: load) ?? [] }
 
     mutating func takeLoads() -> [LoadRequest] {
         defer { loadsWanted.removeAll() }
@@ -130,7 +131,7 @@ struct WaitingCallers {
     // MARK: For an owner
 
     /// - Returns: false if too many wait already.
-    mutating func enqueue(_ pending: Pending, _ settings: EngineSettings) -> Bool {
+    mutating func enqueue(_ pending: OpenRequest, _ settings: EngineSettings) -> Bool {
         let bytes = queueBytes + pending.origin.bytes
         guard queue.count < settings.waitingRequestsMax, bytes <= settings.waitingBytesMax || !pending.origin.isCounted
         else { return false }
@@ -139,12 +140,12 @@ struct WaitingCallers {
         return true
     }
 
-    mutating func takeQueue() -> [Pending] {
+    mutating func takeQueue() -> [OpenRequest] {
         defer { (queue, queueBytes) = ([], 0) }
         return queue
     }
 
-    mutating func takeQueue(arrivedBefore oldest: Instant) -> [Pending] {
+    mutating func takeQueue(arrivedBefore oldest: Instant) -> [OpenRequest] {
         guard queue.contains(where: { $0.arrived < oldest }) else { return [] }
         let expired = queue.filter { $0.arrived < oldest }
         queue.removeAll { $0.arrived < oldest }

@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Keeps application code that crashes one process from crashing the next one as well (hazard trapping-code).
@@ -11,7 +12,7 @@ internal import HoldfastShards
 /// weak-evidence).
 ///
 /// Before it executes anything, the engine asks `wasRunning` and `mayHaveRun`, passes to `test` what needs a trial, and
-/// acts on the `Verdict`. It brackets each execution with `willRun` and `didRun`, which leave its name in a file that
+/// acts on the `Conclusion`. It brackets each execution with `willRun` and `didRun`, which leave its name in a file that
 /// the next process reads.
 final class CrashGuard {
     /// What was running in processes that ended: known for certain.
@@ -20,7 +21,7 @@ final class CrashGuard {
     private var lost = LostProcesses()
     private var trials = Trials()
     /// Names each execution for the next process of this node.
-    private let mark: (any ExecutionMark)?
+    private let recorder: (any ExecutionRecorder)?
     /// What the last process of this node was executing when it ended, if anything.
     private let lastExecution: LastExecution?
     /// Peers that have announced an orderly end.
@@ -55,15 +56,15 @@ final class CrashGuard {
     }
 
     enum Subject {
-        case request(Pending)
+        case request(OpenRequest)
         case load(GroupID, LoadRequest, LoadResult, isCheckpoint: Bool)
     }
 
     /// The result of a subject's trials.
-    enum Verdict {
+    enum Conclusion {
         case harmless
         /// It crashes processes. Identical requests that arrived meanwhile share the result.
-        case crashes(alike: [Pending])
+        case crashes(alike: [OpenRequest])
         /// Nothing is proven, so it must not be executed.
         case unclear
     }
@@ -73,9 +74,9 @@ final class CrashGuard {
     private static let attemptsMax = 3
     private static let postponement: Span = .seconds(5)
 
-    init(mark: (any ExecutionMark)?, lastExecution: LastExecution?, broken: BrokenRules, now: Instant) {
-        (self.mark, self.lastExecution, self.broken) = (mark, lastExecution, broken)
-        suspects.remembered = mark?.remembered ?? []
+    init(recorder: (any ExecutionRecorder)?, lastExecution: LastExecution?, broken: BrokenRules, now: Instant) {
+        (self.recorder, self.lastExecution, self.broken) = (recorder, lastExecution, broken)
+        suspects.remembered = recorder?.remembered ?? []
         if let lastExecution { suspects.insert(lastExecution.execution, lastExecution.request, now: now) }
     }
 
@@ -83,27 +84,27 @@ final class CrashGuard {
 
     @inline(__always)
     func willRun(_ command: borrowing EntityCommand) {
-        mark?.begin(
+        recorder?.begin(
             .command, kind: command.kind, entity: command.entity, name: command.name, payload: command.payload,
             request: command.request)
     }
 
     @inline(__always)
     func willRun(_ query: borrowing EntityQuery) {
-        mark?.begin(
+        recorder?.begin(
             .query, kind: query.kind, entity: query.entity, name: query.name, payload: query.payload, request: nil)
     }
 
     @inline(__always)
     func willLoad(_ entity: [UInt8], of kind: String) {
-        mark?.begin(.load, kind: kind, entity: entity, name: "", payload: [], request: nil)
+        recorder?.begin(.load, kind: kind, entity: entity, name: "", payload: [], request: nil)
     }
 
     @inline(__always)
-    func didRun(_ wasExecuted: Bool = true) { mark?.end(wasExecuted: wasExecuted) }
+    func didRun(_ wasExecuted: Bool = true) { recorder?.end(wasExecuted: wasExecuted) }
 
     /// Removes the names of erased entities from the file.
-    func forget(where isErased: (_ entity: [UInt8]) -> Bool) { mark?.forget(where: isErased) }
+    func forget(where isErased: (_ entity: [UInt8]) -> Bool) { recorder?.forget(where: isErased) }
 
     // MARK: What needs a trial
 
@@ -176,7 +177,7 @@ final class CrashGuard {
     /// A copy has ended. Calls `act` with each subject that is decided now.
     ///
     /// - Returns: groups whose checkpoints waited for one of the loads.
-    func ended(_ run: TrialRun, _ end: TrialEnd, now: Instant, act: (Trial, Verdict) -> Void) -> [GroupID] {
+    func ended(_ run: TrialRun, _ end: TrialEnd, now: Instant, act: (Trial, Conclusion) -> Void) -> [GroupID] {
         let tried = run.isAlone ? trials.alone.map { [$0] } ?? [] : trials.together
         if run.isAlone { trials.alone = nil } else { trials.together = [] }
         switch end {
@@ -203,13 +204,13 @@ final class CrashGuard {
 
     /// A copy ended while it ran this.
     private func crashed(
-        _ trial: Trial, isProof: Bool, wasAlone: Bool, _ now: Instant, _ act: (Trial, Verdict) -> Void
+        _ trial: Trial, isProof: Bool, wasAlone: Bool, _ now: Instant, _ act: (Trial, Conclusion) -> Void
     ) {
         guard wasAlone else { return trials.repeated.append(trial) }
         if isProof {
             let alike = takeRequests(like: trial.subject)
             suspects.insert(.execution(trial.execution), now: now, isProven: trial.execution.step == .query)
-            mark?.remember(trial.execution.digest)
+            recorder?.remember(trial.execution.digest)
             return act(trial, .crashes(alike: alike))
         }
         var trial = trial
@@ -218,7 +219,7 @@ final class CrashGuard {
         conclude(trial, isHarmless: !trial.isKnown, now, act)
     }
 
-    private func conclude(_ trial: Trial, isHarmless: Bool, _ now: Instant, _ act: (Trial, Verdict) -> Void) {
+    private func conclude(_ trial: Trial, isHarmless: Bool, _ now: Instant, _ act: (Trial, Conclusion) -> Void) {
         guard isHarmless else {
             act(trial, .unclear)
             guard case .load(_, _, _, isCheckpoint: true) = trial.subject else { return }
@@ -235,9 +236,9 @@ final class CrashGuard {
         act(trial, .harmless)
     }
 
-    private func takeRequests(like subject: Subject) -> [Pending] {
+    private func takeRequests(like subject: Subject) -> [OpenRequest] {
         guard case .request(let pending) = subject else { return [] }
-        var alike: [Pending] = []
+        var alike: [OpenRequest] = []
         func isAlike(_ trial: Trial) -> Bool {
             guard case .request(let other) = trial.subject, other.request.isSame(as: pending.request) else {
                 return false
@@ -258,15 +259,15 @@ final class CrashGuard {
     }
 
     /// Requests whose trial has not ended.
-    var requests: [Pending] {
+    var requests: [OpenRequest] {
         trials.all.compactMap { if case .request(let pending) = $0.subject { pending } else { nil } }
     }
 
     /// Time has passed.
     ///
     /// - Returns: requests that arrived before `oldest` and still wait for a trial.
-    func tick(now: Instant, oldest: Instant) -> [Pending] {
-        var expired: [Pending] = []
+    func tick(now: Instant, oldest: Instant) -> [OpenRequest] {
+        var expired: [OpenRequest] = []
         trials.waiting.removeAll { trial in
             guard case .request(let pending) = trial.subject, pending.arrived < oldest else { return false }
             expired.append(pending)
@@ -305,15 +306,15 @@ final class CrashGuard {
     func reached(_ peer: NodeID, start: UInt64) { lost.reached(peer, start: start) }
 
     /// What to tell a node on a new connection.
-    func introduction(now: Instant) -> [PeerWord] {
+    func introduction(now: Instant) -> [CrashNotice] {
         let last = lastExecution?.execution
         // A restarted process has forgotten what its predecessor knew.
         return [.started(last: last.flatMap { suspects.contains(.execution($0), now: now) ? $0 : nil })]
             + suspects.proven(limit: 64, now: now).map { .suspect($0) }
     }
 
-    func heard(_ word: PeerWord, from peer: NodeID, now: Instant) {
-        switch word {
+    func heard(_ crashNotice: CrashNotice, from peer: NodeID, now: Instant) {
+        switch crashNotice {
         case .started(let last):
             if let last { suspects.insert(last, nil, now: now) }
             lost.remove(peer)
@@ -326,7 +327,7 @@ final class CrashGuard {
 }
 
 /// What nodes tell each other about executions that crash processes.
-enum PeerWord: Hashable {
+enum CrashNotice: Hashable {
     /// This process is new, and its predecessor was executing this when it ended.
     case started(last: Execution?)
     /// A forked copy of this process crashed in it.

@@ -1,5 +1,6 @@
 internal import HoldfastEntities
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -56,7 +57,7 @@ public struct Execution: Hashable, Sendable {
 }
 
 /// Where a node notes what it is about to execute, so that its next process can read it after a crash.
-public protocol ExecutionMark: AnyObject {
+public protocol ExecutionRecorder: AnyObject {
     func begin(
         _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?)
     /// - Parameter wasExecuted: whether the application's code may have run since `begin`.
@@ -114,49 +115,50 @@ extension Engine {
     }
 
     /// Runs an execution of a trial and drops the result. Call it in a forked copy only: it may not return.
-    public func rehearse(_ number: Int, of run: TrialRun) {
+    public func dryRun(_ number: Int, of run: TrialRun) {
         switch crashGuard.trial(number, of: run)?.subject {
         case nil: return
         case .request(let pending):
             guard let replica = replica(keeping: pending.request) else { return }
             switch pending.request {
-            case .command(let command): replica.shard?.rehearse(asked(command))
+            case .command(let command): replica.shard?.dryRun(asked(command))
             case .query(let query):
-                replica.shard?.rehearse(
+                replica.shard?.dryRun(
                     entity: query.entity, query: query.name, payload: query.payload,
                     on: query.consistency == .local ? .committed : .newest)
             case .history, .shard, .cluster: return
             }
-        case .load(let group, let request, let result, _): replica(group)?.shard?.rehearse(request, result)
+        case .load(let group, let request, let result, _): replica(group)?.shard?.dryRun(request, result)
         }
     }
 
-    /// The execution that `rehearse` runs.
+    /// The execution that `dryRun` runs.
     public func execution(_ number: Int, of run: TrialRun) -> Execution? {
         crashGuard.trial(number, of: run)?.execution
     }
 
     /// A forked copy has ended.
     public func tried(_ run: TrialRun, _ end: TrialEnd) {
-        let checkpoints = crashGuard.ended(run, end, now: now) { trial, verdict in
+        let checkpoints = crashGuard.ended(run, end, now: now) { trial, conclusion in
             switch trial.subject {
-            case .request(let pending): act(on: pending, trial.execution, verdict)
-            case .load(let group, let request, let result, _): act(on: group, request, result, trial.execution, verdict)
+            case .request(let pending): act(on: pending, trial.execution, conclusion)
+            case .load(let group, let request, let result, _):
+                act(on: group, request, result, trial.execution, conclusion)
             }
         }
         // Once for each group, after all of them are settled: a checkpoint needs all of its loads.
         for group in checkpoints { if let replica = replica(group) { checkpointLoaded(replica) } }
     }
 
-    private func act(on pending: Pending, _ execution: Execution, _ verdict: CrashGuard.Verdict) {
+    private func act(on pending: OpenRequest, _ execution: Execution, _ conclusion: CrashGuard.Conclusion) {
         var pending = pending
-        switch verdict {
+        switch conclusion {
         case .harmless:
             pending.trial = .survived
             begin(pending)
         case .unclear: respond(to: pending.origin, .failed(.untried))
         case .crashes(let alike):
-            broadcast(.word(.suspect(execution)))
+            broadcast(.crashNotice(.suspect(execution)))
             if let replica = replica(keeping: pending.request) {
                 notice(
                     pending.request.isCommand
@@ -172,16 +174,16 @@ extension Engine {
 
     private func act(
         on group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ execution: Execution,
-        _ verdict: CrashGuard.Verdict
+        _ conclusion: CrashGuard.Conclusion
     ) {
-        switch verdict {
+        switch conclusion {
         case .harmless: take(group, request, result, .survived)
         case .unclear:
             for pending in replica(group)?.callers.takeParked(request) ?? [] {
                 respond(to: pending.origin, .failed(.untried))
             }
         case .crashes:
-            broadcast(.word(.suspect(execution)))
+            broadcast(.crashNotice(.suspect(execution)))
             notice("quarantines an entity whose state crashes the process that loads it", group: group)
             take(group, request, result, .fatal)
         }
@@ -205,7 +207,7 @@ extension Engine {
     }
 
     /// This process is about to end in an orderly way: nothing that it executed is to blame.
-    public func sayGoodbye() { broadcast(.word(.leaving)) }
+    public func sayGoodbye() { broadcast(.crashNotice(.leaving)) }
 }
 
 /// Decides whether a lost process may have been executing a shard's requests.

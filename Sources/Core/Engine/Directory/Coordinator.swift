@@ -1,16 +1,17 @@
 internal import HoldfastDirectory
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 
 /// A group's state as its leader reports it, for the coordinator and for `cluster status`.
-struct GroupStanding: Hashable {
+struct LeaderReport: Hashable {
     var report: GroupReport
     var behind: [ClusterStatus.Lag]
 }
 
 /// Decides what this node, as the leader of groups, reports to the coordinator, and when.
 struct Reporter {
-    private var reported: [GroupID: GroupStanding] = [:]
+    private var reported: [GroupID: LeaderReport] = [:]
     private var lastReport: Instant = .zero
     private var lastFullReport: Instant
 
@@ -29,7 +30,7 @@ struct Reporter {
     }
 
     /// Those of the groups' states that have not been reported yet.
-    mutating func news(_ states: [GroupStanding]) -> [GroupStanding] {
+    mutating func news(_ states: [LeaderReport]) -> [LeaderReport] {
         states.filter { reported.updateValue($0, forKey: $0.report.group) != $0 }
     }
 
@@ -41,7 +42,7 @@ struct Reporter {
 /// coordinator starts empty.
 struct Coordinator {
     /// The newest report of each group, by (term, configuration index).
-    private(set) var standings: [GroupID: GroupStanding] = [:]
+    private(set) var reports: [GroupID: LeaderReport] = [:]
     private var heardAt: [GroupID: Instant] = [:]
     /// Orders sent and not yet carried out, with the time of sending.
     fileprivate var pending: [(order: GroupOrder, sent: Instant)] = []
@@ -64,15 +65,15 @@ struct Coordinator {
         heardAt[group].map { now - $0 <= max(settings.fullReportInterval, settings.reportInterval) * 3 } ?? false
     }
 
-    mutating func heard(_ news: [GroupStanding], now: Instant) {
-        for standing in news {
-            if let known = standings[standing.report.group]?.report,
-                (known.term, known.configurationIndex) > (standing.report.term, standing.report.configurationIndex)
+    mutating func heard(_ news: [LeaderReport], now: Instant) {
+        for state in news {
+            if let known = reports[state.report.group]?.report,
+                (known.term, known.configurationIndex) > (state.report.term, state.report.configurationIndex)
             {
                 continue
             }
-            standings[standing.report.group] = standing
-            heardAt[standing.report.group] = now
+            reports[state.report.group] = state
+            heardAt[state.report.group] = now
         }
     }
 
@@ -82,7 +83,7 @@ struct Coordinator {
         lastPlan = now
         pending.removeAll { item in
             if now - item.sent > settings.plan.orderPatience { return true }
-            guard let report = standings[item.order.group]?.report else { return false }
+            guard let report = reports[item.order.group]?.report else { return false }
             return report.term != item.order.term || report.leader != item.order.leader
                 || report.configurationIndex != item.order.configurationIndex
         }
@@ -101,13 +102,13 @@ extension Engine {
             repeatKinds()
             migrateFormat()
         }
-        let states = replicas.filter { $0.servingTerm != nil }.map(standing)
+        let states = replicas.filter { $0.servingTerm != nil }.map(state)
         let news = reporter.news(states)
         guard !news.isEmpty else { return }
         if target == node { coordinator.heard(news, now: now) } else { post(.report(news), to: target) }
     }
 
-    private func standing(of replica: Replica) -> GroupStanding {
+    private func state(of replica: Replica) -> LeaderReport {
         let raft = replica.raft
         let last = raft.lastIndex
         var caughtUp = [node]
@@ -121,15 +122,15 @@ extension Engine {
             group: replica.group, leader: node, term: raft.term, configurationIndex: raft.configurationIndex,
             isSettled: raft.configurationIndex <= raft.commit, voters: raft.configuration.voters,
             learners: raft.configuration.learners, caughtUp: caughtUp.sorted(), commit: raft.commit)
-        return GroupStanding(report: report, behind: behind)
+        return LeaderReport(report: report, behind: behind)
     }
 
     /// Carries out what the coordinator asks, if it still fits.
     func obey(_ order: GroupOrder) {
         guard let replica = replica(order.group), replica.servingTerm != nil, !isStopping else { return }
-        let verdict = order.verdict(at: standing(of: replica).report) { peer in peer == node || isFit(peer) }
+        let validity = order.validity(at: state(of: replica).report) { peer in peer == node || isFit(peer) }
         if case .transfer(let peer) = order.action, !mayServe(replica, on: peer) { return }
-        guard verdict == .obey || settings.broken.contains(.obeyUnsafeOrders) else { return }
+        guard validity == .obey || settings.broken.contains(.obeyUnsafeOrders) else { return }
         step(replica) { raft, outputs in
             // A refusal means that the group has changed; the next report tells the coordinator.
             switch order.action {
@@ -161,7 +162,7 @@ extension Engine {
     }
 
     private func propose(_ command: DirectoryCommand, in replica: Replica) {
-        decide(command, Pending(request: .cluster(.status), origin: .none, hops: 0, arrived: now), replica)
+        decide(command, OpenRequest(request: .cluster(.status), origin: .none, hops: 0, arrived: now), replica)
     }
 
     func clusterReport() -> ClusterReport {
@@ -181,7 +182,7 @@ extension Engine {
                     node: peer, silence: silence, heardFor: link.heardSince.map { now - $0 } ?? .zero,
                     kinds: link.kinds))
         }
-        let groups = coordinator.standings.values.map(\.report).sorted { $0.group < $1.group }
+        let groups = coordinator.reports.values.map(\.report).sorted { $0.group < $1.group }
         return ClusterReport(nodes: nodes, groups: groups, pending: coordinator.pending.map(\.order))
     }
 
@@ -200,20 +201,20 @@ extension Engine {
             copies[kind.name] = min(newest.copies(of: kind), max(1, runners))
         }
         for record in directory.shards {
-            let standing = coordinator.standings[record.group]
+            let state = coordinator.reports[record.group]
             let isLed =
-                standing.map { isReachable($0.report.leader) && coordinator.isLed(record.group, now: now, settings) }
+                state.map { isReachable($0.report.leader) && coordinator.isLed(record.group, now: now, settings) }
                 ?? false
-            if isLed, let owner = standing?.report.leader { owned[owner, default: 0] += 1 }
-            for voter in standing?.report.voters ?? record.reported.voters { held[voter, default: 0] += 1 }
+            if isLed, let owner = state?.report.leader { owned[owner, default: 0] += 1 }
+            for voter in state?.report.voters ?? record.reported.voters { held[voter, default: 0] += 1 }
             shards.append(
                 ClusterStatus.ShardState(
-                    shard: record.name, group: record.group, owner: isLed ? standing?.report.leader : nil,
-                    term: standing?.report.term, voters: standing?.report.voters ?? record.reported.voters,
-                    learners: standing?.report.learners ?? record.reported.learners, wanted: record.replicas,
-                    copies: copies[record.kind] ?? 0, commit: standing?.report.commit, behind: standing?.behind ?? []))
+                    shard: record.name, group: record.group, owner: isLed ? state?.report.leader : nil,
+                    term: state?.report.term, voters: state?.report.voters ?? record.reported.voters,
+                    learners: state?.report.learners ?? record.reported.learners, wanted: record.replicas,
+                    copies: copies[record.kind] ?? 0, commit: state?.report.commit, behind: state?.behind ?? []))
         }
-        let own = self.standing(of: replica)
+        let own = self.state(of: replica)
         shards.insert(
             ClusterStatus.ShardState(
                 shard: "directory", group: .directory, owner: node, term: own.report.term, voters: own.report.voters,

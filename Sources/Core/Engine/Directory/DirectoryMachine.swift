@@ -2,6 +2,7 @@ internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -93,7 +94,7 @@ struct DirectoryMachine {
 
 /// Answers requests about the cluster, and decides changes of the directory.
 extension Engine {
-    func dispatch(_ pending: Pending, _ request: ClusterRequest) {
+    func dispatch(_ pending: OpenRequest, _ request: ClusterRequest) {
         switch request {
         case .shardMap:
             // A node that is not in the directory it knows has an old directory, and may not know any kinds.
@@ -118,7 +119,7 @@ extension Engine {
         }
     }
 
-    private func answerAsCoordinator(_ pending: Pending, _ request: ClusterRequest, _ replica: Replica) {
+    private func answerAsCoordinator(_ pending: OpenRequest, _ request: ClusterRequest, _ replica: Replica) {
         guard case .directory(let body) = request else {
             guard let status = clusterStatus() else { return respond(to: pending.origin, .failed(.noOwner)) }
             return respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
@@ -133,7 +134,7 @@ extension Engine {
     }
 
     /// Proposes a change of the directory; the caller gets the map as it is then.
-    func decide(_ command: DirectoryCommand, _ pending: Pending, _ replica: Replica) {
+    func decide(_ command: DirectoryCommand, _ pending: OpenRequest, _ replica: Replica) {
         do throws(DirectoryRefusal) {
             try checkReaders(of: command, replica.directory!.newest)
             guard
@@ -187,7 +188,7 @@ extension Engine {
     func migrateFormat() {
         guard let directory, directory.isFounded, directory.formatFloor < FormatVersion.oldest else { return }
         let command = DirectoryMachine.encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.oldest))
-        dispatch(Pending(request: .cluster(.directory(command)), origin: .none, hops: 0, arrived: now))
+        dispatch(OpenRequest(request: .cluster(.directory(command)), origin: .none, hops: 0, arrived: now))
     }
 
     // MARK: Documents
@@ -197,7 +198,7 @@ extension Engine {
         let directory = replica?.directory?.newest ?? DirectoryState()
         let owners = directory.shards.map { record -> UInt32 in
             if let replica = self.replica(record.group) { return replica.raft.leader?.rawValue ?? 0 }
-            if let standing = coordinator.standings[record.group] { return standing.report.leader.rawValue }
+            if let state = coordinator.reports[record.group] { return state.report.leader.rawValue }
             return router.hints[record.group]?.rawValue ?? record.preferredLeader?.rawValue ?? 0
         }
         return ClusterMap(

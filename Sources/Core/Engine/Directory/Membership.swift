@@ -2,6 +2,7 @@ public import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -74,7 +75,7 @@ extension Engine {
         guard let replica = directoryReplica, let body = try? JSON.encode(refounding(item.command, replica)) else {
             return
         }
-        let pending = Pending(request: .cluster(.directory(body)), origin: .announcement, hops: 0, arrived: now)
+        let pending = OpenRequest(request: .cluster(.directory(body)), origin: .announcement, hops: 0, arrived: now)
         if replica.raft.leader != nil {
             membership.announcement!.sent = now
             dispatch(pending)

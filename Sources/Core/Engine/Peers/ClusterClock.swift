@@ -36,7 +36,7 @@ struct ClusterClock {
     }
 
     /// Whether it is time to tell the other members this node's time.
-    mutating func isTellingDue(now: Instant, interval: Span) -> Bool {
+    mutating func isExchangeDue(now: Instant, interval: Span) -> Bool {
         guard now - lastTold >= interval else { return false }
         lastTold = now
         return true

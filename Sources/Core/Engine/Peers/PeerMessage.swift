@@ -1,5 +1,6 @@
 internal import HoldfastDirectory
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 
 /// A message from one node's engine to another's. A frame holds several.
@@ -13,7 +14,7 @@ enum PeerMessage {
     /// The answer to a forwarded request.
     case reply(id: UInt64, Response)
     /// The state of the groups that the sender leads; to the coordinator.
-    case report([GroupStanding])
+    case report([LeaderReport])
     /// A piece of a group's checkpoint, for a replica whose next entry is trimmed; in bulk.
     case checkpointPiece(GroupID, CheckpointPiece)
     /// How many bytes of that checkpoint have arrived without a gap.
@@ -28,7 +29,7 @@ enum PeerMessage {
     /// The coordinator's order to the leader of a group.
     case order(GroupOrder)
     /// About executions that crash processes.
-    case word(PeerWord)
+    case crashNotice(CrashNotice)
 }
 
 /// One piece of an encoded `ShardCheckpoint`.
@@ -63,10 +64,10 @@ extension ByteWriter {
             write(UInt8(4))
             write(id)
             write(response)
-        case .report(let standings):
+        case .report(let reports):
             write(UInt8(5))
-            write(UInt32(standings.count))
-            for standing in standings { write(standing) }
+            write(UInt32(reports.count))
+            for state in reports { write(state) }
         case .order(let order):
             write(UInt8(6))
             write(order)
@@ -95,14 +96,14 @@ extension ByteWriter {
             write(UInt8(10))
             write(UInt16(kinds.count))
             for kind in kinds { writeShort(kind) }
-        case .word(let word):
+        case .crashNotice(let crashNotice):
             write(UInt8(20))
-            write(word)
+            write(crashNotice)
         }
     }
 
-    private mutating func write(_ word: PeerWord) {
-        switch word {
+    private mutating func write(_ crashNotice: CrashNotice) {
+        switch crashNotice {
         case .started(let last):
             write(UInt8(last == nil ? 1 : 2))
             if let last { write(last) }
@@ -121,8 +122,8 @@ extension ByteWriter {
         write(execution.payload)
     }
 
-    private mutating func write(_ standing: GroupStanding) {
-        let report = standing.report
+    private mutating func write(_ state: LeaderReport) {
+        let report = state.report
         write(report.group.rawValue)
         write(report.leader.rawValue)
         write(report.term.rawValue)
@@ -132,8 +133,8 @@ extension ByteWriter {
         write(report.learners)
         write(report.caughtUp)
         write(report.commit.rawValue)
-        write(UInt16(standing.behind.count))
-        for lag in standing.behind {
+        write(UInt16(state.behind.count))
+        for lag in state.behind {
             write(lag.node.rawValue)
             write(lag.entries)
         }
@@ -178,9 +179,9 @@ extension ByteReader {
         case 5:
             let count: UInt32 = try read()
             guard count <= Limits.groupsPerNodeMax else { throw MalformedBytes("\(count) groups in one report") }
-            var standings: [GroupStanding] = []
-            for _ in 0..<count { standings.append(try readStanding()) }
-            return .report(standings)
+            var reports: [LeaderReport] = []
+            for _ in 0..<count { reports.append(try readReport()) }
+            return .report(reports)
         case 6: return .order(try readOrder())
         case 7:
             return .checkpointPiece(
@@ -197,12 +198,12 @@ extension ByteReader {
             // Every name takes bytes, so the frame bounds the list.
             for _ in 0..<count { kinds.append(try readShortString()) }
             return .kinds(kinds)
-        case 20: return .word(try readWord())
+        case 20: return .crashNotice(try readCrashNotice())
         case let other: throw MalformedBytes("peer message \(other) is not known")
         }
     }
 
-    private mutating func readWord() throws(MalformedBytes) -> PeerWord {
+    private mutating func readCrashNotice() throws(MalformedBytes) -> CrashNotice {
         switch try read(UInt8.self) {
         case 1: return .started(last: nil)
         case 2: return .started(last: try readExecution())
@@ -220,7 +221,7 @@ extension ByteReader {
         )
     }
 
-    private mutating func readStanding() throws(MalformedBytes) -> GroupStanding {
+    private mutating func readReport() throws(MalformedBytes) -> LeaderReport {
         let report = GroupReport(
             group: GroupID(try read()), leader: NodeID(try read()), term: try readTerm(),
             configurationIndex: try readIndex(), isSettled: try readBool(), voters: try readNodes(),
@@ -228,7 +229,7 @@ extension ByteReader {
         let count: UInt16 = try read()
         var behind: [ClusterStatus.Lag] = []
         for _ in 0..<count { behind.append(ClusterStatus.Lag(node: NodeID(try read()), entries: try read())) }
-        return GroupStanding(report: report, behind: behind)
+        return LeaderReport(report: report, behind: behind)
     }
 
     private mutating func readNodes() throws(MalformedBytes) -> [NodeID] {

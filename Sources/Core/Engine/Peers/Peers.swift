@@ -179,9 +179,9 @@ extension Engine {
                 step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
             }
             step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
-            tellCheckpoint(of: replica)
+            announceCheckpoint(of: replica)
         }
-        for word in crashGuard.introduction(now: now) { post(.word(word), to: peer) }
+        for crashNotice in crashGuard.introduction(now: now) { post(.crashNotice(crashNotice), to: peer) }
         reporter.repeatAll()
     }
 
@@ -214,7 +214,7 @@ extension Engine {
         for peer in peers.order where peers[peer]!.needsPulse(now: now, interval: settings.pulseInterval) {
             post(.pulse(isImpaired: disk.isImpaired), to: peer)
         }
-        if clock.isTellingDue(now: now, interval: settings.clockInterval) { broadcast(.clock(wall)) }
+        if clock.isExchangeDue(now: now, interval: settings.clockInterval) { broadcast(.clock(wall)) }
     }
 
     /// Whether a peer may lead a group: it is reachable, and its disk works.
@@ -251,17 +251,17 @@ extension Engine {
         case .forward(let id, let hops, let request):
             guard id > peers[peer]?.newestForward ?? 0 else { return }
             peers[peer]?.newestForward = id
-            admit(Pending(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
+            admit(OpenRequest(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
         case .reply(let id, let response): forwardedReply(id, response, from: peer)
         case .kinds(let kinds): peers[peer]?.runs(kinds)
         case .clock(let wall): peers[peer]?.clock = (wall, now)
-        case .report(let standings): coordinator.heard(standings, now: now)
+        case .report(let reports): coordinator.heard(reports, now: now)
         case .order(let order): obey(order)
         case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
         case .checkpointProgress(let group, let index, let bytes):
             checkpointProgressed(group, at: peer, index: index, bytes: bytes)
         case .checkpointHeld(let group, let index): replica(group)?.checkpoints.note(index, heldBy: peer)
-        case .word(let word): crashGuard.heard(word, from: peer, now: now)
+        case .crashNotice(let crashNotice): crashGuard.heard(crashNotice, from: peer, now: now)
         }
     }
 

@@ -1,4 +1,5 @@
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 
 /// The encoding of Raft messages; see `docs/reference/wire-protocol.md`.

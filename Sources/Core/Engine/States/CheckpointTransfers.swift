@@ -113,11 +113,11 @@ extension Engine {
             outputs.checkpointArrivals.append(
                 CheckpointArrival(group: group, digest: piece.digest, bytes: bytes, isTrusted: isTrusted))
         }
-        tellProgress(of: replica)
+        acknowledgePieces(of: replica)
     }
 
     /// The last byte is acknowledged only once everything is verified and stored, as the leader then makes its offer.
-    private func tellProgress(of replica: Replica) {
+    private func acknowledgePieces(of replica: Replica) {
         guard let staging = replica.transfers.staging else { return }
         let bytes = staging.stage == .stored ? staging.total : min(staging.received, max(0, staging.total - 1))
         post(.checkpointProgress(replica.group, index: staging.index, bytes: UInt64(bytes)), to: staging.from)
@@ -148,7 +148,7 @@ extension Engine {
         guard let staging = replica.transfers.staging, let state = staging.state else { return }
         let (entities, keys) = (state.entities.count - staging.entitiesStored, state.keys.count - staging.keysStored)
         let rows = settings.checkpointRowsPerBatch
-        defer { tellProgress(of: replica) }
+        defer { acknowledgePieces(of: replica) }
         guard entities + keys > rows else {
             if staging.hasParts {
                 replica.transfers.staging!.state!.entities.removeFirst(staging.entitiesStored)
@@ -210,7 +210,7 @@ extension Engine {
         disk.after.installations.append((replica.group, point.index))
         replica.transfers.installing = point.index
         replica.checkpoints.abandon()
-        replica.renewal = Renewal()
+        replica.migration = StateMigration()
         replica.journaledCommit = point.index
         notice("takes in a checkpoint", group: replica.group)
         if replica.directory != nil {
@@ -230,7 +230,7 @@ extension Engine {
         guard let replica = replica(group), replica.transfers.installing == index else { return }
         replica.transfers.installing = nil
         replica.checkpoints.noteDurable(index)
-        tellCheckpoint(of: replica)
+        announceCheckpoint(of: replica)
         followRole(replica)
     }
 }

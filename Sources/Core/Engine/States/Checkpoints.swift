@@ -11,7 +11,7 @@ struct Checkpoints {
     fileprivate var hasLast = false
     /// It could not take a checkpoint at the common entry. The next one is taken soon, so that a comparison need not
     /// wait.
-    fileprivate var hasMissedMark = false
+    fileprivate var hasMissedComparison = false
     /// The newest one that is durable here, and those that the other members reported.
     private(set) var written: LogIndex
     private(set) var held: [NodeID: LogIndex] = [:]
@@ -41,7 +41,7 @@ extension Engine {
         guard !replicas.contains(where: { $0.checkpoints.stage != .idle }) else { return }
         for replica in replicas where replica.transfers.installing == nil && isCheckpointDue(replica) {
             replica.checkpoints.dirtySince = nil
-            replica.checkpoints.hasMissedMark = false
+            replica.checkpoints.hasMissedComparison = false
             replica.checkpoints.hasLast = isStopping
             if replica.directory != nil { return checkpointDirectory(replica) }
             guard let point = replica.raft.snapshotPoint(at: replica.applied), replica.shard!.beginCheckpoint() != nil
@@ -58,7 +58,7 @@ extension Engine {
         let isAbsent = replica.isAbsent
         // During a renewal, the next shard waits until this one's states are on disk.
         if !isAbsent,
-            replica.checkpoints.hasMissedMark || replica.renewal.awaitsCheckpoint
+            replica.checkpoints.hasMissedComparison || replica.migration.awaitsCheckpoint
                 || now - since >= settings.checkpointInterval
         {
             return true
@@ -82,12 +82,12 @@ extension Engine {
     private func mayWriteStates(of replica: Replica) -> Bool { settings.retainedEntries == nil || mayServe(replica) }
 
     /// Every replica writes a checkpoint at exactly this entry. One that cannot is left out of the comparison.
-    func checkpointAtMark(_ replica: Replica) {
+    func checkpointForComparison(_ replica: Replica) {
         guard membership.isRestored, !isStopping, mayServe(replica) else { return }
         guard replica.checkpoints.stage == .idle, replica.transfers.installing == nil,
             let point = replica.raft.snapshotPoint(at: replica.applied),
             replica.shard!.beginCheckpoint() != nil
-        else { return replica.checkpoints.hasMissedMark = true }
+        else { return replica.checkpoints.hasMissedComparison = true }
         replica.checkpoints.dirtySince = nil
         advanceCheckpoint(replica, to: point)
     }
@@ -147,16 +147,16 @@ extension Engine {
     func checkpointWritten(_ group: GroupID, _ index: LogIndex) {
         guard let replica = replica(group), replica.checkpoints.stage == .writing(index) else { return }
         replica.checkpoints.noteDurable(index)
-        tellCheckpoint(of: replica)
+        announceCheckpoint(of: replica)
         replica.shard?.checkpointWritten(index)
-        advanceRemakes(of: replica)
+        advanceRebuilds(of: replica)
         if replica.hasUnsavedChanges { replica.checkpoints.dirtySince = now }
         // Do not wait for the next tick during a shutdown.
         if isStopping { beginCheckpoints() }
     }
 
     /// Tells the group's other members which checkpoint is durable here.
-    func tellCheckpoint(of replica: Replica) {
+    func announceCheckpoint(of replica: Replica) {
         guard replica.checkpoints.written > .zero else { return }
         for peer in replica.raft.configuration.members where peer != node {
             post(.checkpointHeld(replica.group, index: replica.checkpoints.written), to: peer)
@@ -189,7 +189,7 @@ extension Engine {
     /// Trims behind a checkpoint that a majority of the voters holds, so that the state survives the loss of this disk.
     /// It waits until the serving code has made the checkpoint's states, as it may need these entries for that.
     private func trim(_ replica: Replica) {
-        guard let retained = settings.retainedEntries, replica.transfers.installing == nil, isRenewed(replica) else {
+        guard let retained = settings.retainedEntries, replica.transfers.installing == nil, isMigrated(replica) else {
             return
         }
         let oldest = replica.raft.applied.rawValue.subtractingReportingOverflow(UInt64(max(retained, 0)))

@@ -1,18 +1,19 @@
 internal import HoldfastEntities
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 public import HoldfastShards
 
 /// One comparison of the states that a shard's replicas made from the same entries.
 private struct Round {
     /// The entry at which each of them takes a checkpoint.
-    var mark: LogIndex
+    var point: LogIndex
     var begun: Instant
     /// Whose answer is awaited.
     var asked: Set<NodeID> = []
     var pages: [NodeID: StateDigests] = [:]
     /// Differing states are being rebuilt from their events.
-    var isRemaking = false
+    var isRebuilding = false
 }
 
 /// What a shard's owner knows about comparisons in its term.
@@ -25,12 +26,12 @@ struct Comparison {
     /// An unfinished comparison continues after this id.
     fileprivate var after: [UInt8] = []
     /// Entities that differed and have been rebuilt since.
-    fileprivate var remade: Set<[UInt8]> = []
+    fileprivate var rebuilt: Set<[UInt8]> = []
 
     fileprivate mutating func end(isComplete: Bool = false, now: Instant) {
         // States that differ after an unfinished rebuild are no reason for a quarantine.
-        if round!.isRemaking { remade = [] }
-        if isComplete { (through, after, remade) = (round!.mark, [], []) }
+        if round!.isRebuilding { rebuilt = [] }
+        if isComplete { (through, after, rebuilt) = (round!.point, [], []) }
         (round, at) = (nil, now)
     }
 }
@@ -48,8 +49,8 @@ extension Engine {
         guard !isStopping, !disk.isImpaired else { return }
         if let replica = replicas.first(where: { $0.comparison.round != nil }) { return compare(replica) }
         for replica in replicas where isComparisonDue(replica) {
-            guard let index = appendMark(to: replica) else { continue }
-            replica.comparison.round = Round(mark: index, begun: now)
+            guard let index = appendComparisonPoint(to: replica) else { continue }
+            replica.comparison.round = Round(point: index, begun: now)
             return
         }
     }
@@ -67,15 +68,15 @@ extension Engine {
     }
 
     /// Appends an empty entry; nil if that is not possible now.
-    private func appendMark(to replica: Replica) -> LogIndex? {
+    private func appendComparisonPoint(to replica: Replica) -> LogIndex? {
         let payload = replica.shard!.versionRecord(replica.shard!.version, wall: time, at: now, salt: salt())
         return propose(payload, in: replica)?.index
     }
 
     /// For a tool that compares the replicas from outside.
-    func mark(_ pending: Pending, _ replica: Replica) {
+    func answerComparisonPoint(_ pending: OpenRequest, _ replica: Replica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        guard !disk.isImpaired, let index = appendMark(to: replica) else {
+        guard !disk.isImpaired, let index = appendComparisonPoint(to: replica) else {
             return respond(to: pending.origin, .failed(.moving))
         }
         respondOnceConfirmed(.document(Array("\(index)".utf8)), after: index, for: pending, in: replica)
@@ -89,18 +90,18 @@ extension Engine {
     }
 
     private func compare(_ replica: Replica) {
-        let (mark, begun) = (replica.comparison.round!.mark, replica.comparison.round!.begun)
+        let (point, begun) = (replica.comparison.round!.point, replica.comparison.round!.begun)
         guard replica.servingTerm != nil, mayServe(replica), now - begun < settings.comparisonPatience,
             // A rebuild takes checkpoints of its own.
-            replica.checkpoints.written <= mark || replica.comparison.round!.isRemaking
+            replica.checkpoints.written <= point || replica.comparison.round!.isRebuilding
         else {
             return replica.comparison.end(now: now)
         }
-        guard !replica.comparison.round!.isRemaking, replica.checkpoints.written == mark else { return }
+        guard !replica.comparison.round!.isRebuilding, replica.checkpoints.written == point else { return }
         let members = [node] + comparable(replica)
         let missing = members.filter { replica.comparison.round!.pages[$0] == nil }
         guard !missing.isEmpty else { return judge(replica) }
-        ask(.states(at: mark, after: replica.comparison.after), of: missing, replica)
+        ask(.states(at: point, after: replica.comparison.after), of: missing, replica)
     }
 
     private func ask(_ question: ReplicaInquiry.Question, of members: [NodeID], _ replica: Replica) {
@@ -110,7 +111,7 @@ extension Engine {
         for member in members {
             let request = Request.cluster(
                 .replica(ReplicaInquiry(node: member, group: replica.group, question: question)))
-            let pending = Pending(
+            let pending = OpenRequest(
                 request: request, origin: Origin(caller: .comparison(replica.group, member)), hops: 0, arrived: now)
             if member == node { dispatch(pending) } else { forward(pending, to: member, of: replica.group) }
         }
@@ -119,7 +120,7 @@ extension Engine {
     /// A replica has sent its hashes, or has rebuilt some states.
     func compared(_ group: GroupID, _ member: NodeID, _ response: Response) {
         guard let replica = replica(group), replica.comparison.round?.asked.remove(member) != nil else { return }
-        if replica.comparison.round!.isRemaking {
+        if replica.comparison.round!.isRebuilding {
             guard case .document = response else { return replica.comparison.end(now: now) }
             guard replica.comparison.round!.asked.isEmpty else { return }
             // Compare again at once, to see whether the rebuild helped.
@@ -129,15 +130,15 @@ extension Engine {
         }
         // A replica that has not reached the entry, or could not answer, is asked again with the next tick.
         guard case .document(let body) = response, let page = try? StateDigests(encoded: body),
-            page.index >= replica.comparison.round!.mark
+            page.index >= replica.comparison.round!.point
         else { return }
         replica.comparison.round!.pages[member] = page
     }
 
     private func judge(_ replica: Replica) {
-        let mark = replica.comparison.round!.mark
+        let point = replica.comparison.round!.point
         // Some may already have a later checkpoint.
-        let members = replica.comparison.round!.pages.filter { $0.value.index == mark }
+        let members = replica.comparison.round!.pages.filter { $0.value.index == point }
         guard members.count > 1, members[node] != nil else { return replica.comparison.end(now: now) }
         let found = StateDigests.compare(members.keys.sorted().map { members[$0]! })
         tally.statesCompared += UInt64(found.count)
@@ -153,17 +154,17 @@ extension Engine {
             }
             return
         }
-        if let entity = differing.first(where: replica.comparison.remade.contains) {
+        if let entity = differing.first(where: replica.comparison.rebuilt.contains) {
             quarantine(entity, replica)
             return replica.comparison.end(isComplete: true, now: now)
         }
-        let entities = Array(differing.prefix(Self.remakesMax))
+        let entities = Array(differing.prefix(Self.rebuildsMax))
         tally.statesDiffering += UInt64(entities.count)
         notice(
             "replicas differ in states, which are made again from their events", group: replica.group,
             detail: "\(entities.count) entities, the first is “\(String(decoding: entities[0], as: UTF8.self))”")
-        replica.comparison.remade.formUnion(entities)
-        replica.comparison.round!.isRemaking = true
+        replica.comparison.rebuilt.formUnion(entities)
+        replica.comparison.round!.isRebuilding = true
         ask(.remake(entities), of: members.keys.sorted(), replica)
     }
 

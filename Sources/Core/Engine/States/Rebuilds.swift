@@ -1,24 +1,25 @@
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
 /// Callers that wait until entities are rebuilt from their events; decides when each has its answer.
-struct Remakes {
-    private var callers: [(pending: Pending, waiting: Set<[UInt8]>, report: RemakeReport)] = []
+struct Rebuilds {
+    private var callers: [(pending: OpenRequest, waiting: Set<[UInt8]>, report: RebuildReport)] = []
 
     var origins: [Origin] { callers.map(\.pending.origin) }
 
     func isAwaited(_ entity: [UInt8]) -> Bool { callers.contains { $0.waiting.contains(entity) } }
 
-    mutating func add(_ pending: Pending, _ entities: [[UInt8]]) {
-        callers.append((pending, Set(entities), RemakeReport(remade: 0, kept: [])))
+    mutating func add(_ pending: OpenRequest, _ entities: [[UInt8]]) {
+        callers.append((pending, Set(entities), RebuildReport(remade: 0, kept: [])))
     }
 
     /// - Parameter stored: what the journal returned: nil if the entity does not exist, with a state if events are missing.
     /// - Returns: the callers that wait for nothing more.
-    mutating func finish(_ entity: [UInt8], _ stored: StoredState?) -> [(pending: Pending, report: RemakeReport)] {
+    mutating func finish(_ entity: [UInt8], _ stored: StoredState?) -> [(pending: OpenRequest, report: RebuildReport)] {
         for position in callers.indices where callers[position].waiting.remove(entity) != nil {
             guard let stored else { continue }
             if stored.state.isEmpty {
@@ -41,38 +42,38 @@ struct Remakes {
 /// Rebuilds states from their events, on this replica alone.
 extension Engine {
     /// For each request, as the node's loop replays them one after the other.
-    static let remakesMax = 256
+    static let rebuildsMax = 256
 
-    func remake(_ entities: [[UInt8]], _ pending: Pending, _ replica: Replica) {
-        guard replica.shard != nil, !entities.isEmpty, entities.count <= Self.remakesMax else {
+    func remake(_ entities: [[UInt8]], _ pending: OpenRequest, _ replica: Replica) {
+        guard replica.shard != nil, !entities.isEmpty, entities.count <= Self.rebuildsMax else {
             return respond(
                 to: pending.origin,
                 .failed(
                     RequestFailure(
-                        .invalid, .malformed, "1 to \(Self.remakesMax) entities of a shard are made again at once")))
+                        .invalid, .malformed, "1 to \(Self.rebuildsMax) entities of a shard are made again at once")))
         }
         // States made by other code would be wrong.
         guard mayServe(replica) else { return respond(to: pending.origin, .failed(unserved(replica))) }
-        for entity in entities { replica.shard!.remake(entity) }
-        replica.remakes.add(pending, entities)
-        advanceRemakes(of: replica)
+        for entity in entities { replica.shard!.rebuild(entity) }
+        replica.rebuilds.add(pending, entities)
+        advanceRebuilds(of: replica)
     }
 
     /// Few at a time, so that other requests are not delayed.
-    private static let remakesAtOnce = 16
+    private static let rebuildsAtOnce = 16
 
-    func advanceRemakes(of replica: Replica) {
-        guard replica.shard?.hasRemakes ?? false, replica.transfers.installing == nil else { return }
-        let underWay = replica.callers.parked.keys.count { $0.isRemake }
-        for load in replica.shard!.loadsForRemakes(limit: Self.remakesAtOnce - underWay) { want(load, replica) }
+    func advanceRebuilds(of replica: Replica) {
+        guard replica.shard?.hasRebuilds ?? false, replica.transfers.installing == nil else { return }
+        let underWay = replica.callers.parked.keys.count { $0.isRebuild }
+        for load in replica.shard!.loadsForRebuilds(limit: Self.rebuildsAtOnce - underWay) { want(load, replica) }
     }
 
     /// An entity's events have been read, if they all exist.
     func remade(_ load: LoadRequest, _ result: LoadResult, _ replica: Replica) {
         let entity = load.entity
-        guard !replica.shard!.isRemaking(entity) else {
+        guard !replica.shard!.isRebuilding(entity) else {
             // Too late: the journal has newer events.
-            if replica.remakes.isAwaited(entity) { replica.shard!.remake(entity) }
+            if replica.rebuilds.isAwaited(entity) { replica.shard!.rebuild(entity) }
             return
         }
         let name = String(decoding: entity, as: UTF8.self)
@@ -81,7 +82,7 @@ extension Engine {
             recordNotes()
         }
         if result.state?.state.isEmpty ?? true { quarantine.remove(entity, of: replica.group) }
-        for remake in replica.remakes.finish(entity, result.state) {
+        for remake in replica.rebuilds.finish(entity, result.state) {
             let response = Response.json(remake.report)
             // The answer also means that a quarantine is over, so it waits for the commit.
             if replica.servingTerm != nil {
@@ -90,7 +91,7 @@ extension Engine {
                 respond(to: remake.pending.origin, response)
             }
         }
-        advanceRemakes(of: replica)
+        advanceRebuilds(of: replica)
     }
 
 }

@@ -1,8 +1,9 @@
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// The migration of a replica's stored states to this program's version of the kind's code.
-struct Renewal {
+struct StateMigration {
     fileprivate var pass: Pass?
     /// The version that made all states on disk, once a pass has ended.
     fileprivate var version: UInt32 = 0
@@ -12,7 +13,7 @@ struct Renewal {
 }
 
 /// How many events all migrations may still replay before the next tick.
-struct RenewalBudget {
+struct MigrationBudget {
     fileprivate var events = 0
 }
 
@@ -39,27 +40,28 @@ private struct Pass {
 /// (hazard foreign-state).
 extension Engine {
     /// Enough to find the events of many entities in one pass through the log, and few enough not to delay callers.
-    private static let renewalsAtOnce = 64
+    private static let migrationsAtOnce = 64
     /// Events that are replayed between two ticks while callers wait. This costs at most a fifth of the throughput.
-    private static let renewedEventsPerTick = 500
+    private static let replayedEventsPerTick = 500
 
-    func renewStates() {
+    func migrateStates() {
         guard !isStopping, !disk.isImpaired else { return }
         // What exceeded the last allowance is deducted from this one.
-        renewalBudget.events = admission.count > 0 ? min(renewalBudget.events, 0) + Self.renewedEventsPerTick : .max
-        guard let replica = replicas.first(where: { $0.renewal.isUnderWay }) ?? replicas.first(where: isRenewalDue)
+        migrationBudget.events =
+            admission.count > 0 ? min(migrationBudget.events, 0) + Self.replayedEventsPerTick : .max
+        guard let replica = replicas.first(where: { $0.migration.isUnderWay }) ?? replicas.first(where: isMigrationDue)
         else {
             return
         }
-        guard isRenewalDue(replica) else { return replica.renewal.pass = nil }
-        if replica.renewal.pass == nil { replica.renewal.pass = Pass() }
+        guard isMigrationDue(replica) else { return replica.migration.pass = nil }
+        if replica.migration.pass == nil { replica.migration.pass = Pass() }
         // A load that was tried in a copy, or that failed, may never be answered, so ask again.
-        for entity in replica.renewal.pass!.loading.sorted(by: { $0.lexicographicallyPrecedes($1) })
+        for entity in replica.migration.pass!.loading.sorted(by: { $0.lexicographicallyPrecedes($1) })
         where !replica.callers.parked.keys.contains(where: { $0.entity == entity }) {
-            replica.renewal.pass!.loading.remove(entity)
-            replica.renewal.pass!.waiting.append(entity)
+            replica.migration.pass!.loading.remove(entity)
+            replica.migration.pass!.waiting.append(entity)
         }
-        advanceRenewal(of: replica)
+        advanceMigration(of: replica)
     }
 
     /// Whether the shard's checkpoint may have states made by other code. A kind whose first version still serves has
@@ -67,62 +69,63 @@ extension Engine {
     private func mayHaveOtherStates(_ replica: Replica) -> Bool {
         // Runs for every shard at every tick: read properties, do not copy the machine.
         guard let version = replica.shard?.runtime.version else { return false }
-        return version > 1 && replica.renewal.version != version
+        return version > 1 && replica.migration.version != version
     }
 
-    private func isRenewalDue(_ replica: Replica) -> Bool {
+    private func isMigrationDue(_ replica: Replica) -> Bool {
         mayHaveOtherStates(replica) && replica.transfers.installing == nil && mayServe(replica)
     }
 
-    private func advanceRenewal(of replica: Replica) {
-        guard let renewal = replica.renewal.pass, !renewal.isAsked else { return }
-        while renewalBudget.events > 0, replica.renewal.pass!.loading.count < Self.renewalsAtOnce,
+    private func advanceMigration(of replica: Replica) {
+        guard let migration = replica.migration.pass, !migration.isAsked else { return }
+        while migrationBudget.events > 0, replica.migration.pass!.loading.count < Self.migrationsAtOnce,
             replica.shard!.dirtyEntities < settings.checkpointEntities,
-            let entity = replica.renewal.pass!.waiting.popLast()
+            let entity = replica.migration.pass!.waiting.popLast()
         {
-            load(entity, toRenewIn: replica)
+            load(entity, toMigrateIn: replica)
         }
         if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
-        guard replica.renewal.pass!.waiting.isEmpty, replica.renewal.pass!.loading.isEmpty else { return }
-        if !renewal.isLast {
-            replica.renewal.pass!.isAsked = true
-            read(.states(at: .zero, after: renewal.after), of: replica, for: Origin(caller: .renewal(replica.group)))
-        } else if !replica.shard!.hasUnwrittenRenewals {
-            replica.renewal.pass = nil
-            replica.renewal.version = replica.shard!.runtime.version
+        guard replica.migration.pass!.waiting.isEmpty, replica.migration.pass!.loading.isEmpty else { return }
+        if !migration.isLast {
+            replica.migration.pass!.isAsked = true
+            read(
+                .states(at: .zero, after: migration.after), of: replica, for: Origin(caller: .migration(replica.group)))
+        } else if !replica.shard!.hasUnwrittenMigrations {
+            replica.migration.pass = nil
+            replica.migration.version = replica.shard!.runtime.version
         }
     }
 
-    private func load(_ entity: [UInt8], toRenewIn replica: Replica) {
-        guard let load = replica.shard!.renew(entity) else { return }
-        replica.renewal.pass!.loading.insert(entity)
+    private func load(_ entity: [UInt8], toMigrateIn replica: Replica) {
+        guard let load = replica.shard!.migrate(entity) else { return }
+        replica.migration.pass!.loading.insert(entity)
         want(load, replica)
     }
 
     /// The journal has listed the stored states.
-    func renewalAnswered(_ group: GroupID, _ response: Response) {
-        guard let replica = replica(group), replica.renewal.pass?.isAsked ?? false else { return }
-        replica.renewal.pass!.isAsked = false
+    func migrationListed(_ group: GroupID, _ response: Response) {
+        guard let replica = replica(group), replica.migration.pass?.isAsked ?? false else { return }
+        replica.migration.pass!.isAsked = false
         // After a failed read, ask again with the next tick.
         guard replica.shard != nil, case .document(let body) = response, let page = try? StateDigests(encoded: body)
         else { return }
         let version = replica.shard!.runtime.version
-        replica.renewal.pass!.after = page.states.last?.entity ?? replica.renewal.pass!.after
-        replica.renewal.pass!.isLast = page.isLast || page.states.isEmpty
-        replica.renewal.pass!.waiting = page.states.filter { $0.version != version }.map(\.entity).reversed()
-        advanceRenewal(of: replica)
+        replica.migration.pass!.after = page.states.last?.entity ?? replica.migration.pass!.after
+        replica.migration.pass!.isLast = page.isLast || page.states.isEmpty
+        replica.migration.pass!.waiting = page.states.filter { $0.version != version }.map(\.entity).reversed()
+        advanceMigration(of: replica)
     }
 
     /// Something of an entity has been loaded: either its state is there now, or its events are needed next.
-    func renewalLoaded(_ entity: [UInt8], _ result: LoadResult, _ replica: Replica) {
-        renewalBudget.events -= max(1, result.state?.unappliedCount ?? 0)
-        guard replica.renewal.pass?.loading.remove(entity) != nil else { return }
-        load(entity, toRenewIn: replica)
-        advanceRenewal(of: replica)
+    func migrationLoaded(_ entity: [UInt8], _ result: LoadResult, _ replica: Replica) {
+        migrationBudget.events -= max(1, result.state?.unappliedCount ?? 0)
+        guard replica.migration.pass?.loading.remove(entity) != nil else { return }
+        load(entity, toMigrateIn: replica)
+        advanceMigration(of: replica)
     }
 
     /// Whether the serving code made all states in the shard's checkpoint, so that their events may be trimmed.
-    func isRenewed(_ replica: Replica) -> Bool {
+    func isMigrated(_ replica: Replica) -> Bool {
         replica.shard == nil || (mayServe(replica) && !mayHaveOtherStates(replica))
     }
 }

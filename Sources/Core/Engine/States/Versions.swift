@@ -2,6 +2,7 @@ internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -100,7 +101,7 @@ extension Engine {
 
     /// An operator need not wait until most nodes run a version. If this node runs another one, it stops deciding and
     /// hands the shard over.
-    func activate(_ version: UInt32, isDryRun: Bool, _ pending: Pending, _ replica: Replica) {
+    func activate(_ version: UInt32, isDryRun: Bool, _ pending: OpenRequest, _ replica: Replica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let (shard, served) = (replica.name, self.version(activatedIn: replica))
         guard version >= served else {
@@ -126,7 +127,7 @@ extension Engine {
     }
 
     /// A request for a shard that this program's code does not serve. It waits for a node that does, if there is one.
-    func refuseVersion(_ pending: Pending, _ replica: Replica) {
+    func refuseVersion(_ pending: OpenRequest, _ replica: Replica) {
         if pending.work != nil { return respond(to: pending.origin, .failed(.moving)) }
         let shard = replica.shard!
         let isPassing =
@@ -201,7 +202,7 @@ extension HeldTimers {
 }
 
 extension Engine {
-    func tellCode(_ pending: Pending, _ replica: Replica) {
+    func answerVersions(_ pending: OpenRequest, _ replica: Replica) {
         guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
         var entities = quarantine[replica.group]
         for name in shard.quarantines {

@@ -57,20 +57,20 @@ final class JSONOutput {
     }
 
     /// Where a container writes: a frame's index and serial.
-    struct Place {
+    struct Position {
         var frame: Int32
         var serial: UInt32
     }
 
     /// Opens a frame at the end of the buffer, within the innermost open one.
-    func push(_ kind: Frame.Kind, type: (any Any.Type)? = nil) -> Place {
+    func push(_ kind: Frame.Kind, type: (any Any.Type)? = nil) -> Position {
         serial &+= 1
         let depth = top < 0 ? 0 : frames[top].depth
         frames.append(
             Frame(kind: .undecided, depth: depth, parent: Int32(top), serial: serial, start: bytes.count, type: type))
         top = frames.count - 1
         if kind != .undecided { open(kind) }
-        return Place(frame: Int32(top), serial: serial)
+        return Position(frame: Int32(top), serial: serial)
     }
 
     /// Makes the innermost frame, undecided so far, an array or object.
@@ -103,7 +103,7 @@ final class JSONOutput {
 
     /// Makes `place` the current frame.
     @inline(__always)
-    func enter(_ place: Place) {
+    func enter(_ place: Position) {
         let index = Int(place.frame)
         precondition(
             index < frames.count && frames[index].serial == place.serial,
@@ -117,7 +117,7 @@ final class JSONOutput {
     }
 
     /// A container for the value of `place`, which may have one already: a superclass and its subclass share theirs.
-    func begin(_ kind: Frame.Kind, at place: Place) {
+    func begin(_ kind: Frame.Kind, at place: Position) {
         enter(place)
         if frames[top].sortedFrom >= 0 { sortMembers() }
         if frames[top].kind == .undecided { return open(kind) }
@@ -127,7 +127,7 @@ final class JSONOutput {
     }
 
     /// Before a scalar that is the whole value of `place`.
-    func beginScalar(at place: Place) {
+    func beginScalar(at place: Position) {
         enter(place)
         precondition(frames[top].kind == .undecided, "one encode(to:) writes a second value into one place")
         frames[top].kind = .scalar
@@ -135,7 +135,7 @@ final class JSONOutput {
 
     /// Before a member's value: comma, key, colon.
     @inline(__always)
-    func beginMember(_ key: String, at place: Place, isSorted: Bool) {
+    func beginMember(_ key: String, at place: Position, isSorted: Bool) {
         enter(place)
         separate()
         if isSorted { memberStarts.append(bytes.count) }
@@ -145,7 +145,7 @@ final class JSONOutput {
 
     /// Before an element.
     @inline(__always)
-    func beginElement(at place: Place, isSorted: Bool) {
+    func beginElement(at place: Position, isSorted: Bool) {
         enter(place)
         separate()
         if isSorted { memberStarts.append(bytes.count) }
@@ -160,7 +160,7 @@ final class JSONOutput {
     }
 
     /// What a failed `encode` may have changed, to be restored if the error is caught.
-    struct Mark {
+    struct Savepoint {
         var bytes: Int
         var frames: Int
         var memberStarts: Int
@@ -168,18 +168,18 @@ final class JSONOutput {
         var detachment: Detachment?
     }
 
-    var mark: Mark {
-        Mark(
+    var savepoint: Savepoint {
+        Savepoint(
             bytes: bytes.count, frames: frames.count, memberStarts: memberStarts.count, top: top,
             detachment: detachment)
     }
 
-    func rollBack(to mark: Mark) {
-        bytes.removeLast(bytes.count - mark.bytes)
-        frames.removeLast(frames.count - mark.frames)
-        memberStarts.removeLast(memberStarts.count - mark.memberStarts)
-        top = mark.top
-        detachment = mark.detachment
+    func rollBack(to savepoint: Savepoint) {
+        bytes.removeLast(bytes.count - savepoint.bytes)
+        frames.removeLast(frames.count - savepoint.frames)
+        memberStarts.removeLast(memberStarts.count - savepoint.memberStarts)
+        top = savepoint.top
+        detachment = savepoint.detachment
     }
 
     /// Encodes `value` at the end of the buffer with the type's own `encode(to:)`, or by a shorter way for some types.
@@ -249,7 +249,7 @@ extension JSONOutput {
     func pathText() -> String { PathKey.text(path()) }
 
     /// The steps from the root to the frame of `place`.
-    func path(of place: Place) -> [PathKey] { path(to: frames[Int(place.frame)].start) }
+    func path(of place: Position) -> [PathKey] { path(to: frames[Int(place.frame)].start) }
 
     /// The steps from the root to what starts at `end`.
     func path(to end: Int) -> [PathKey] {
@@ -265,12 +265,12 @@ extension JSONOutput {
 
 /// The open arrays and objects at the end of a text that is JSON up to there.
 private struct OpenPath {
-    private enum Step {
+    private enum PathComponent {
         case element(Int)
         case member([UInt8]?)
     }
 
-    private var steps: [Step] = []
+    private var steps: [PathComponent] = []
     private var string: [UInt8]?
     private var isEscaped = false
 

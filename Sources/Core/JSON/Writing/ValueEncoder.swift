@@ -1,7 +1,7 @@
 /// An encoder of one value into an output. Two words, so that it needs no allocation.
 struct ValueEncoder: Encoder {
     let output: JSONOutput
-    let place: JSONOutput.Place
+    let place: JSONOutput.Position
 
     var codingPath: [any CodingKey] { output.path(of: place) }
     var userInfo: [CodingUserInfoKey: Any] { [:] }
@@ -65,11 +65,11 @@ extension ValueEncoder: SingleValueEncodingContainer {
     /// Writes the value, or nothing if it fails: the type may then try another.
     private func attempt(_ write: () throws -> Void) throws {
         output.beginScalar(at: place)
-        let mark = output.mark
+        let savepoint = output.savepoint
         do {
             try write()
         } catch {
-            output.rollBack(to: mark)
+            output.rollBack(to: savepoint)
             output.frames[output.top].kind = .undecided
             throw error
         }
@@ -79,7 +79,7 @@ extension ValueEncoder: SingleValueEncodingContainer {
 /// Writes an object's members.
 struct ObjectWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
     let output: JSONOutput
-    let place: JSONOutput.Place
+    let place: JSONOutput.Position
     let isSorted: Bool
 
     var codingPath: [any CodingKey] { output.path(of: place) }
@@ -89,12 +89,12 @@ struct ObjectWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
     /// Writes a member, or nothing if its value fails.
     private func attempt(_ key: Key, _ write: () throws -> Void) throws {
         output.enter(place)
-        let mark = output.mark
+        let savepoint = output.savepoint
         do {
             begin(key)
             try write()
         } catch {
-            output.rollBack(to: mark)
+            output.rollBack(to: savepoint)
             throw error
         }
     }
@@ -164,11 +164,11 @@ struct ObjectWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
 /// Writes an array's elements one after another.
 struct ArrayWriter: UnkeyedEncodingContainer {
     let output: JSONOutput
-    let place: JSONOutput.Place
+    let place: JSONOutput.Position
     let isSorted: Bool
     private(set) var count = 0
 
-    init(output: JSONOutput, place: JSONOutput.Place, isSorted: Bool) {
+    init(output: JSONOutput, place: JSONOutput.Position, isSorted: Bool) {
         self.output = output
         self.place = place
         self.isSorted = isSorted
@@ -184,13 +184,13 @@ struct ArrayWriter: UnkeyedEncodingContainer {
     /// Writes an element, or nothing if it fails.
     private mutating func attempt(_ write: () throws -> Void) throws {
         output.enter(place)
-        let mark = output.mark
+        let savepoint = output.savepoint
         let before = count
         do {
             begin()
             try write()
         } catch {
-            output.rollBack(to: mark)
+            output.rollBack(to: savepoint)
             count = before
             throw error
         }

@@ -22,7 +22,7 @@ extension ShardMachine {
             work: settings.broken.contains(.forgetWork) ? WorkTable(next: work.next) : work.content, version: version,
             graveyard: graveyard, quarantines: quarantines)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
-        let taken = lanes.takeChanges().rows
+        let taken = channels.takeChanges().rows
         if !settings.broken.contains(.forgetLanes) { result.sessions += taken }
         result.keys = keys.takeChanges()
         result.scrubs = scrubs
@@ -43,8 +43,8 @@ extension ShardMachine {
         dirtyEntries = 0
         dirtyBytes = 0
         checkpoint = CheckpointUnderWay(
-            checkpoint: result, entities: captured, missing: missing, hasRenewals: hasRenewals)
-        hasRenewals = false
+            checkpoint: result, entities: captured, missing: missing, hasMigratedStates: hasMigratedStates)
+        hasMigratedStates = false
         return applied
     }
 
@@ -53,15 +53,15 @@ extension ShardMachine {
         guard var underWay = checkpoint, !underWay.isMade, underWay.missing > 0 else { return [] }
         checkpoint = nil
         defer { checkpoint = underWay }
-        var requests = underWay.remakes.map {
-            load(of: $0, isRemake: true)
+        var requests = underWay.rebuilds.map {
+            load(of: $0, isRebuild: true)
         }
-        underWay.remakes = []
+        underWay.rebuilds = []
         while requests.count < limit, underWay.nextLoad < underWay.entities.count {
             let captured = underWay.entities[underWay.nextLoad]
             underWay.nextLoad += 1
             guard captured.content == nil else { continue }
-            requests.append(load(of: entities.slots[captured.position].id, isRemake: false))
+            requests.append(load(of: entities.slots[captured.position].id, isRebuild: false))
         }
         return requests
     }
@@ -107,9 +107,9 @@ struct CheckpointUnderWay: Sendable {
     /// The first of `entities` whose load has not been requested.
     var nextLoad = 0
     /// Entities whose stored state could not be read: rebuild them from events.
-    var remakes: [[UInt8]] = []
+    var rebuilds: [[UInt8]] = []
     /// Whether it has states that were rebuilt because other code had made them.
-    var hasRenewals = false
+    var hasMigratedStates = false
     var isMade = false
 
     struct Captured: Sendable {
@@ -153,12 +153,12 @@ struct ShardMeta: Sendable {
     var work = WorkTable()
     /// As `ShardMachine.version`.
     var version: UInt32 = 1
-    var graveyard = Graveyard()
+    var graveyard = ErasureTable()
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<String> = []
 
     init(
-        keys: KeyTable, clock: ShardClock, work: WorkTable, version: UInt32, graveyard: Graveyard,
+        keys: KeyTable, clock: ShardClock, work: WorkTable, version: UInt32, graveyard: ErasureTable,
         quarantines: Set<String>
     ) {
         self.graveyard = graveyard
@@ -181,7 +181,7 @@ struct ShardMeta: Sendable {
             work = WorkTable(
                 items: try form.work.map(WorkItem.list) ?? [], next: form.nextWork ?? 1, lineage: form.lineage ?? 0)
             version = form.version ?? 1
-            graveyard = form.graveyard ?? Graveyard()
+            graveyard = form.graveyard ?? ErasureTable()
             graveyard.hasBlanks = form.hasBlanks ?? false
             quarantines = Set(form.quarantines ?? [])
             buckets = form.keyBuckets.map {
@@ -231,7 +231,7 @@ struct ShardMeta: Sendable {
         /// Written once it is above 1.
         var version: UInt32?
         /// Written once an entity was erased.
-        var graveyard: Graveyard?
+        var graveyard: ErasureTable?
         /// Concerns this replica only.
         var hasBlanks: Bool?
         var quarantines: [String]?

@@ -14,17 +14,17 @@ public struct LoadRequest: Hashable, Sendable {
     /// Load the events from revision `origin` on instead of the state, because the state cannot be read: as
     /// `StoredState.unapplied`, and in parts if there are many. If the first events are trimmed, return the stored
     /// state as it is.
-    public var isRemake: Bool
+    public var isRebuild: Bool
     /// The revision at which the entity begins, above 0 if it was erased before; or up to which its events have been
     /// read.
     public var origin: UInt64
 
     public init(
-        entity: [UInt8], wantsState: Bool, key: [UInt8]?, checkpoint: LogIndex, isRemake: Bool = false,
+        entity: [UInt8], wantsState: Bool, key: [UInt8]?, checkpoint: LogIndex, isRebuild: Bool = false,
         origin: UInt64 = 0
     ) {
         self.origin = origin
-        self.isRemake = isRemake
+        self.isRebuild = isRebuild
         self.entity = entity
         self.wantsState = wantsState
         self.key = key
@@ -104,11 +104,11 @@ extension ShardMachine {
         guard let position = entities.position(of: request.entity) else {
             guard isNext(request) else { return }
             let slot = try slot(of: request, from: result.state, isFatal)
-            if isToBeRemade(slot, request, result, isFatal) { return }
+            if needsRebuild(slot, request, result, isFatal) { return }
             let position = entities.add(slot)
             entities.settle(position)
-            if slot.readsEvents, let stored = result.state, request.isRemake || isOfOthers(stored) {
-                keepRenewed(position)
+            if slot.readsEvents, let stored = result.state, request.isRebuild || isOfOthers(stored) {
+                keepMigrated(position)
             }
             return
         }
@@ -117,7 +117,7 @@ extension ShardMachine {
         }
         guard isNext(request) else { return askAgain(position) }
         let stored = try slot(of: request, from: result.state, isFatal)
-        if isToBeRemade(stored, request, result, isFatal) { return askAgain(position) }
+        if needsRebuild(stored, request, result, isFatal) { return askAgain(position) }
         guard stored.revision == revision else {
             if graveyard.hasBlanks { return try catchUp(position, from: gap(in: request.entity, at: revision)) }
             throw MalformedBytes(
@@ -125,7 +125,7 @@ extension ShardMachine {
                     + "go on from \(revision)")
         }
         try catchUp(position, from: stored)
-        if request.isRemake, !entities.slots[position].isChanged { keepRenewed(position) }
+        if request.isRebuild, !entities.slots[position].isChanged { keepMigrated(position) }
     }
 
     /// This replica has only a part of the entity's events, because its erasure is in a later entry.
@@ -138,30 +138,31 @@ extension ShardMachine {
 
     /// This code cannot read a state that another version wrote. That is no loss while its events are there: ask for a
     /// state rebuilt from them.
-    private mutating func isToBeRemade(
+    private mutating func needsRebuild(
         _ slot: EntitySlot, _ request: LoadRequest, _ result: LoadResult, _ isFatal: Bool
     ) -> Bool {
-        guard !request.isRemake else {
-            remade[request.entity] = result.isPart ? slot : nil
+        guard !request.isRebuild else {
+            partlyRebuilt[request.entity] = result.isPart ? slot : nil
             if result.isPart { return true }
-            remaking.remove(request.entity)
+            rebuilding.remove(request.entity)
             return false
         }
         guard case .unreadable = slot.base, !isFatal else { return false }
-        remaking.insert(request.entity)
+        rebuilding.insert(request.entity)
         return true
     }
 
     /// Whether these events continue those that have been read. Two loads may have returned the same ones.
     private func isNext(_ request: LoadRequest) -> Bool {
-        !request.isRemake || request.origin == remade[request.entity]?.revision ?? graveyard.origin(of: request.entity)
+        !request.isRebuild
+            || request.origin == partlyRebuilt[request.entity]?.revision ?? graveyard.origin(of: request.entity)
     }
 
     /// The current checkpoint needs the state, so request what is still missing.
     private mutating func askAgain(_ position: Int) {
         let place = entities.slots[position].checkpointPosition
         if place >= 0, checkpoint?.entities[place].content == nil {
-            checkpoint!.remakes.append(entities.slots[position].id)
+            checkpoint!.rebuilds.append(entities.slots[position].id)
         }
     }
 
@@ -171,30 +172,30 @@ extension ShardMachine {
     }
 
     /// Stores it in the next checkpoint, so that it is not rebuilt at each load.
-    private mutating func keepRenewed(_ position: Int) {
+    private mutating func keepMigrated(_ position: Int) {
         entities.markChanged(position)
         dirtyEntries += 1
         dirtyBytes += entities.slots[position].bytes
-        hasRenewals = true
+        hasMigratedStates = true
     }
 
     /// Stores an entity that other code has written in this code's form, with the next checkpoint.
     ///
     /// - Returns: what to load for that; nil if nothing.
-    public mutating func renew(_ entity: [UInt8]) -> LoadRequest? {
+    public mutating func migrate(_ entity: [UInt8]) -> LoadRequest? {
         guard let position = entities.position(of: entity) else { return load(of: entity) }
         switch entities.slots[position].base {
         case .notLoaded where isOnItsWayToJournal(position): return nil
         case .notLoaded: return load(of: entity)
-        case .value where entities.slots[position].isChanged: hasRenewals = true
-        case .value: keepRenewed(position)
+        case .value where entities.slots[position].isChanged: hasMigratedStates = true
+        case .value: keepMigrated(position)
         case .unreadable: break
         }
         return nil
     }
 
     /// Whether states that were rebuilt are not on disk yet.
-    public var hasUnwrittenRenewals: Bool { hasRenewals || checkpoint?.hasRenewals ?? false }
+    public var hasUnwrittenMigrations: Bool { hasMigratedStates || checkpoint?.hasMigratedStates ?? false }
 
     /// Combines the journal's state with the events since.
     private mutating func catchUp(_ position: Int, from stored: EntitySlot) throws(MalformedBytes) {
@@ -242,13 +243,13 @@ extension ShardMachine {
         }
         let base: EntitySlot.Base =
             switch (isFatal, stored.state.isEmpty) {
-            case (true, let isRemade): .unreadable(isRemade ? first : stored, reason: Self.fatal)
+            case (true, let isRebuilt): .unreadable(isRebuilt ? first : stored, reason: Self.fatal)
             case (false, true): .value(runtime.initial, revision: origin)
-            case (false, false): self.base(from: stored, isAllThereIs: request.isRemake)
+            case (false, false): self.base(from: stored, isAllThereIs: request.isRebuild)
             }
         var slot = firstSlot(of: entity, base)
         slot.bytes += stored.state.count
-        if request.isRemake, stored.state.isEmpty, let begun = remade[entity] {
+        if request.isRebuild, stored.state.isEmpty, let begun = partlyRebuilt[entity] {
             slot = begun
             if isFatal { slot.halt(version: runtime.version, reason: Self.fatal) }
         }
@@ -265,7 +266,7 @@ extension ShardMachine {
     private static var fatal: String { "the program's code crashes the process that reads it" }
 
     /// Reads what was loaded and drops it: for a forked copy, which may crash.
-    public func rehearse(_ request: LoadRequest, _ result: LoadResult) {
+    public func dryRun(_ request: LoadRequest, _ result: LoadResult) {
         guard request.wantsState, var slot = try? slot(of: request, from: result.state, false),
             let position = entities.position(of: request.entity), case .notLoaded = entities.slots[position].base
         else { return }
@@ -311,37 +312,39 @@ extension ShardMachine {
 /// First the next checkpoint writes what memory has of the entity, so that the journal has all its events. While they
 /// are read, requests for the entity wait.
 extension ShardMachine {
-    /// Requests the rebuild of an entity's state. A later `loadsForRemakes` returns the loads for it.
-    public mutating func remake(_ entity: [UInt8]) {
-        if !remaking.contains(entity) { remade[entity] = nil }
-        remakesWanted.insert(entity)
+    /// Requests the rebuild of an entity's state. A later `loadsForRebuilds` returns the loads for it.
+    public mutating func rebuild(_ entity: [UInt8]) {
+        if !rebuilding.contains(entity) { partlyRebuilt[entity] = nil }
+        rebuildsWanted.insert(entity)
     }
 
-    public var hasRemakes: Bool { !remakesWanted.isEmpty }
+    public var hasRebuilds: Bool { !rebuildsWanted.isEmpty }
 
     /// Whether the entity's events are still to be requested or to arrive.
-    public func isRemaking(_ entity: [UInt8]) -> Bool { remakesWanted.contains(entity) || remaking.contains(entity) }
+    public func isRebuilding(_ entity: [UInt8]) -> Bool {
+        rebuildsWanted.contains(entity) || rebuilding.contains(entity)
+    }
 
     /// Whether some of them wait for a checkpoint that has not been begun.
     public var wantsCheckpoint: Bool {
-        remakesWanted.contains { entity in
+        rebuildsWanted.contains { entity in
             guard let position = entities.position(of: entity) else { return false }
             return entities.slots[position].isChanged && entities.slots[position].proposals == 0
         }
     }
 
     /// Up to `limit` loads of events for entities to be rebuilt.
-    public mutating func loadsForRemakes(limit: Int) -> [LoadRequest] {
-        guard !remakesWanted.isEmpty, limit > 0 else { return [] }
+    public mutating func loadsForRebuilds(limit: Int) -> [LoadRequest] {
+        guard !rebuildsWanted.isEmpty, limit > 0 else { return [] }
         var loads: [LoadRequest] = []
-        for entity in remakesWanted.sorted(by: { $0.lexicographicallyPrecedes($1) }) where loads.count < limit {
+        for entity in rebuildsWanted.sorted(by: { $0.lexicographicallyPrecedes($1) }) where loads.count < limit {
             if let position = entities.position(of: entity), !entities.forget(position) {
                 // All its events since the journal's state are in memory.
                 guard case .notLoaded = entities.slots[position].base, !isOnItsWayToJournal(position) else { continue }
             }
-            remakesWanted.remove(entity)
-            remaking.insert(entity)
-            loads.append(load(of: entity, isRemake: true))
+            rebuildsWanted.remove(entity)
+            rebuilding.insert(entity)
+            loads.append(load(of: entity, isRebuild: true))
         }
         return loads
     }
@@ -350,7 +353,7 @@ extension ShardMachine {
     /// entity can be read again.
     mutating func letGo(_ position: Int) {
         let slot = entities.slots[position]
-        guard runtime.isAbsent || remakesWanted.contains(slot.id), slot.proposals == 0, !slot.isErased else { return }
+        guard runtime.isAbsent || rebuildsWanted.contains(slot.id), slot.proposals == 0, !slot.isErased else { return }
         entities.slots[position].base = .notLoaded(revision: slot.revision)
         entities.slots[position].unapplied = []
         entities.slots[position].unappliedReason = nil
@@ -365,17 +368,17 @@ extension ShardMachine {
 
     /// Whether requests for the entity can be answered.
     @inline(__always)
-    func checkDoubts(of entity: [UInt8]) throws(Failure) {
+    func checkAvailability(of entity: [UInt8]) throws(Failure) {
         if !quarantines.isEmpty, quarantines.contains(String(decoding: entity, as: UTF8.self)) {
             throw Failure(
                 .quarantined, Self.quarantineMessage(String(decoding: entity, as: UTF8.self), of: runtime.name))
         }
-        try checkRemake(of: entity)
+        try checkRebuild(of: entity)
     }
 
     @inline(__always)
-    func checkRemake(of entity: [UInt8]) throws(Failure) {
-        guard !remakesWanted.isEmpty, remakesWanted.contains(entity) else { return }
+    func checkRebuild(of entity: [UInt8]) throws(Failure) {
+        guard !rebuildsWanted.isEmpty, rebuildsWanted.contains(entity) else { return }
         throw Failure(
             .overloaded,
             "the state of “\(String(decoding: entity, as: UTF8.self))” is being made again from its events; nothing happened. Try again in a moment",

@@ -271,7 +271,7 @@ extension StoredReply {
     fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
         self.init(
             index: LogIndex(try reader.read()), term: Term(try reader.read()), revision: try reader.read(),
-            fingerprint: try reader.read(), outcome: Outcome(json: try reader.readLong(limit: .max)))
+            fingerprint: try reader.read(), outcome: CommandResult(json: try reader.readLong(limit: .max)))
         guard try reader.readBool() else { return }
         guard let message = String(validating: try reader.readLong(limit: .max), as: UTF8.self) else {
             throw MalformedBytes("a refusal's message is not UTF-8")

@@ -158,7 +158,7 @@ struct EntitySlot: Sendable {
     }
 
     /// Which requests the entity can answer now.
-    enum Standing {
+    enum Availability {
         case ready(any EntityValue, revision: UInt64)
         case notLoaded
         /// - Parameter reason: what could not be read, at which revision, and why.
@@ -166,7 +166,7 @@ struct EntitySlot: Sendable {
     }
 
     @inline(__always)
-    func standing(on view: StateView) -> Standing {
+    func availability(on view: StateView) -> Availability {
         if view == .newest, let newest { return .ready(newest, revision: newestRevision) }
         switch base {
         case .notLoaded: return .notLoaded

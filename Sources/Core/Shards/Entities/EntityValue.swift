@@ -17,7 +17,7 @@ enum Decided {
     /// `events` is a JSON array of `count` events, at least one; they lead to `next`.
     case changed(events: [UInt8], count: Int, next: any EntityValue, reply: [UInt8], [Action])
     /// No events: a reply or a refusal.
-    case unchanged(Outcome, [Action])
+    case unchanged(CommandResult, [Action])
     case failed(Failure)
 }
 
@@ -41,10 +41,10 @@ final class TypedValue<E: Entity>: EntityValue {
         do throws(Failure) {
             switch try kind.decisions[place](payload, entity, context) {
             case .refused(let json, let message):
-                return .unchanged(Outcome(json: json, refusalMessage: message), [])
+                return .unchanged(CommandResult(json: json, refusalMessage: message), [])
             case .decided(let events, let reply, let actions):
                 return events.isEmpty
-                    ? .unchanged(Outcome(json: reply), actions)
+                    ? .unchanged(CommandResult(json: reply), actions)
                     : try record(events, reply: reply, actions, of: name)
             }
         } catch {

@@ -149,19 +149,19 @@ enum RecordedOutcome {
     private static let end = UInt8(ascii: "}")
 
     /// The reply field of a record without events.
-    static func encoded(_ outcome: Outcome) throws(Failure) -> [UInt8] {
+    static func encoded(_ outcome: CommandResult) throws(Failure) -> [UInt8] {
         guard let message = outcome.refusalMessage else { return replyPrefix + outcome.json + [end] }
         return messagePrefix + (try write(message, JSONCoder(), as: "a refusal's message")) + refusalInfix
             + outcome.json + [end]
     }
 
     /// The outcome of `record`.
-    static func decoded(from record: EntryRecord) throws(MalformedBytes) -> Outcome {
-        guard record.events == noEvents else { return Outcome(json: record.reply) }
+    static func decoded(from record: EntryRecord) throws(MalformedBytes) -> CommandResult {
+        guard record.events == noEvents else { return CommandResult(json: record.reply) }
         let bytes = record.reply
         guard bytes.last == end else { throw MalformedBytes("a recorded answer is cut short") }
         if bytes.starts(with: replyPrefix) {
-            return Outcome(json: Array(bytes[replyPrefix.count..<bytes.count - 1]))
+            return CommandResult(json: Array(bytes[replyPrefix.count..<bytes.count - 1]))
         }
         let message: String
         var start = messagePrefix.count + refusalInfix.count
@@ -172,7 +172,7 @@ enum RecordedOutcome {
             throw MalformedBytes("a recorded refusal cannot be read: \(error)")
         }
         guard start < bytes.count else { throw MalformedBytes("a recorded refusal is cut short") }
-        return Outcome(json: Array(bytes[start..<bytes.count - 1]), refusalMessage: message)
+        return CommandResult(json: Array(bytes[start..<bytes.count - 1]), refusalMessage: message)
     }
 
     private struct Refused: Decodable { var message: String }

@@ -42,12 +42,12 @@ extension ShardMachine {
     ) -> Submission {
         do throws(Failure) {
             try EntityID.validate(entity)
-            try checkRemake(of: entity)
+            try checkRebuild(of: entity)
             guard let position = entities.position(of: entity) ?? newSlot(of: entity) else {
                 return .needs(load(of: entity))
             }
             let slot = entities.slots[position]
-            if case .notLoaded = slot.standing(on: .newest) { return .needs(load(of: entity)) }
+            if case .notLoaded = slot.availability(on: .newest) { return .needs(load(of: entity)) }
             var revision = slot.proposals > 0 ? max(slot.newestRevision, slot.revision) : slot.revision
             var (entries, keys) = (traces.entries.map { LogIndex($0) }, traces.keys)
             for entry in later where entry.type == .record {
@@ -60,7 +60,7 @@ extension ShardMachine {
                 entities.settle(position)
                 if let grave = graveyard.grave(of: entity) {
                     // A repeated erasure without new events in between.
-                    let outcome = Outcome(json: Array("null".utf8))
+                    let outcome = CommandResult(json: Array("null".utf8))
                     return .done(
                         StoredReply(
                             index: LogIndex(grave.index), term: appliedTerm, revision: grave.revision, fingerprint: 0,
@@ -83,7 +83,7 @@ extension ShardMachine {
             let payload = record(wall: wall, at: instant, salt: salt, actions: json)
             let proposal = Proposal(
                 position: position, value: runtime.initial, revision: revision, request: nil, fingerprint: 0,
-                outcome: Outcome(json: Array("null".utf8)),
+                outcome: CommandResult(json: Array("null".utf8)),
                 recordedAt: clock.time, age: clock.reading, actions: [.erase(erasure)])
             return .propose(StagedRecord(payload, proposal))
         } catch {
@@ -105,8 +105,8 @@ extension ShardMachine {
     }
 
     /// The erasure is committed.
-    mutating func bury(_ erasure: Erasure, at index: LogIndex) {
-        graveyard.bury(erasure, at: index)
+    mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
+        graveyard.applyErasure(erasure, at: index)
         let indexes = erasure.indexes
         func isErased(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, erasure.pepper) == erasure.entity }
         var scrub = Scrub(
@@ -126,12 +126,12 @@ extension ShardMachine {
             entities.markChanged(position)
         }
         quarantines = quarantines.filter { !isErased(Array($0.utf8)) }
-        remaking = remaking.filter { !isErased($0) }
-        remade = remade.filter { !isErased($0.key) }
-        remakesWanted = remakesWanted.filter { !isErased($0) }
+        rebuilding = rebuilding.filter { !isErased($0) }
+        partlyRebuilt = partlyRebuilt.filter { !isErased($0.key) }
+        rebuildsWanted = rebuildsWanted.filter { !isErased($0) }
         keys.erase(where: isErased)
         sessions.erase(Set(indexes))
-        lanes.erase(Set(indexes))
+        channels.erase(Set(indexes))
         var ended: [WorkItem] = []
         work.removeAll(where: { isErased(Array($0.utf8)) }, ended: { ended.append($0) })
         for item in ended {
@@ -155,8 +155,8 @@ extension ShardMachine {
 }
 
 /// What a shard keeps about erased entities. It depends on the log alone.
-struct Graveyard: Codable, Hashable, Sendable {
-    struct Grave: Codable, Hashable, Sendable {
+struct ErasureTable: Codable, Hashable, Sendable {
+    struct ErasedEntry: Codable, Hashable, Sendable {
         /// The erasure's revision. A new entity with that id continues from it.
         var revision: UInt64
         /// Hashes of its idempotency keys, kept as long as the keys would have been.
@@ -167,7 +167,7 @@ struct Graveyard: Codable, Hashable, Sendable {
 
     private(set) var pepper: UniqueID?
     /// By the hash of the entity's id, as text because JSON's keys are.
-    private var graves: [String: Grave] = [:]
+    private var graves: [String: ErasedEntry] = [:]
     /// Whether this replica has received entries that were erased before. Until it reaches their erasures, its entities
     /// may have gaps.
     var hasBlanks = false
@@ -176,7 +176,7 @@ struct Graveyard: Codable, Hashable, Sendable {
 
     private enum CodingKeys: CodingKey { case pepper, graves }
 
-    func grave(of entity: [UInt8]) -> Grave? {
+    func grave(of entity: [UInt8]) -> ErasedEntry? {
         guard let pepper, !graves.isEmpty else { return nil }
         return graves[Self.name(Erasure.hash(entity, pepper))]
     }
@@ -190,12 +190,12 @@ struct Graveyard: Codable, Hashable, Sendable {
         return grave.keys.contains(Erasure.hash(entity, key: key, pepper))
     }
 
-    mutating func bury(_ erasure: Erasure, at index: LogIndex) {
+    mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
         pepper = erasure.pepper
         var keys = erasure.keys
         // The id has been erased before, and was used again.
         if let earlier = graves[Self.name(erasure.entity)] { keys += earlier.keys.filter { !keys.contains($0) } }
-        graves[Self.name(erasure.entity)] = Grave(revision: erasure.revision, keys: keys, index: index.rawValue)
+        graves[Self.name(erasure.entity)] = ErasedEntry(revision: erasure.revision, keys: keys, index: index.rawValue)
     }
 
     func page(from first: UInt64, count: Int) -> ErasurePage {

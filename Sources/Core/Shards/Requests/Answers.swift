@@ -2,7 +2,7 @@ public import HoldfastEntities
 public import HoldfastPrimitives
 
 /// An entity's answer to a command: a reply or a refusal, as JSON.
-public struct Outcome: Hashable, Sendable {
+public struct CommandResult: Hashable, Sendable {
     /// The reply or the refusal as JSON.
     public var json: [UInt8]
     /// A refusal's message; nil for a reply.
@@ -16,7 +16,7 @@ public struct Outcome: Hashable, Sendable {
     public var isRefusal: Bool { refusalMessage != nil }
 
     /// Recorded for a command that crashes the process that decides it.
-    static let fatal = Outcome(
+    static let fatal = CommandResult(
         json: Array("null".utf8),
         refusalMessage:
             "the program's code ends the process when it decides this command; the command was not executed and will not be under "
@@ -24,10 +24,10 @@ public struct Outcome: Hashable, Sendable {
     public var isFatal: Bool { self == Self.fatal }
 }
 
-extension Outcome {
+extension CommandResult {
     /// The answer to a command that expects another revision. Recorded like a refusal, which every version can read.
-    static func mismatch(expected: UInt64, revision: UInt64) -> Outcome {
-        Outcome(
+    static func mismatch(expected: UInt64, revision: UInt64) -> CommandResult {
+        CommandResult(
             json: mismatchPrefix + Array("\(expected),\"revision\":\(revision)}".utf8),
             refusalMessage:
                 "the entity is at revision \(revision), and the command expects \(expected); nothing happened. Read the entity again, and send "
@@ -42,17 +42,17 @@ extension Outcome {
     }
 }
 
-extension Outcome {
+extension CommandResult {
     /// What is left of an answer about an erased entity. It counts for as many bytes as before, as a shard forgets
     /// sessions by bytes.
-    static func blank(bytes: Int, isRefusal: Bool) -> Outcome {
-        Outcome(json: [UInt8](repeating: UInt8(ascii: " "), count: bytes), refusalMessage: isRefusal ? "" : nil)
+    static func blank(bytes: Int, isRefusal: Bool) -> CommandResult {
+        CommandResult(json: [UInt8](repeating: UInt8(ascii: " "), count: bytes), refusalMessage: isRefusal ? "" : nil)
     }
 
     /// JSON never begins with a blank, and an answer is never empty.
     public var isBlank: Bool { json.first.map { $0 == UInt8(ascii: " ") } ?? true }
 
-    var blanked: Outcome { .blank(bytes: json.count + (refusalMessage?.utf8.count ?? 0), isRefusal: isRefusal) }
+    var blanked: CommandResult { .blank(bytes: json.count + (refusalMessage?.utf8.count ?? 0), isRefusal: isRefusal) }
 }
 
 /// The recorded answer to a command, which every retry gets.
@@ -64,9 +64,9 @@ public struct StoredReply: Hashable, Sendable {
     public var revision: UInt64
     /// Detects a request id that is reused for another command.
     public var fingerprint: UInt64
-    public var outcome: Outcome
+    public var outcome: CommandResult
 
-    public init(index: LogIndex, term: Term, revision: UInt64, fingerprint: UInt64, outcome: Outcome) {
+    public init(index: LogIndex, term: Term, revision: UInt64, fingerprint: UInt64, outcome: CommandResult) {
         self.index = index
         self.term = term
         self.revision = revision
@@ -77,11 +77,11 @@ public struct StoredReply: Hashable, Sendable {
 
 /// A decision that changed nothing and is not recorded.
 public struct Answer: Hashable, Sendable {
-    public var outcome: Outcome
+    public var outcome: CommandResult
     /// The entity's revision that it was decided on.
     public var revision: UInt64
 
-    public init(outcome: Outcome, revision: UInt64) {
+    public init(outcome: CommandResult, revision: UInt64) {
         self.outcome = outcome
         self.revision = revision
     }
@@ -118,7 +118,7 @@ public enum Submission: Hashable, Sendable {
     case attach(LogIndex)
     /// Load this, call `loaded`, and submit again.
     case needs(LoadRequest)
-    /// It may have crashed another process: run `rehearse` in a forked copy, and submit it again with the result.
+    /// It may have crashed another process: run `dryRun` in a forked copy, and submit it again with the result.
     case mustBeTried
     /// Nothing was done, and nothing will be for this submission.
     case reject(Failure)

@@ -24,15 +24,15 @@ extension ShardMachine {
     }
 
     /// Where a client continues after `.sessionExpired`.
-    public var nextSessionPlace: Int64 { sessions.nextPlace }
+    public var nextSessionEpoch: Int64 { sessions.nextEpoch }
 
     /// Whether an unknown session may begin at this place: only at one that this shard has assigned and not forgotten.
     ///
     /// Otherwise a session at an arbitrary high place would, once forgotten, make all clients below it look forgotten.
     @inline(__always)
-    private func mayBegin(_ place: Int64) -> Bool {
-        guard place > sessions.forgottenOpened || settings.broken.contains(.executeExpiredSession) else { return false }
-        return place <= sessions.nextPlace || settings.broken.contains(.takeAnyPlace)
+    private func mayBegin(_ epoch: Int64) -> Bool {
+        guard epoch > sessions.forgottenOpened || settings.broken.contains(.executeExpiredSession) else { return false }
+        return epoch <= sessions.nextEpoch || settings.broken.contains(.takeAnyPlace)
     }
 
     private mutating func earlierAttempt(
@@ -44,14 +44,14 @@ extension ShardMachine {
                 "request number \(request.number) with everything below \(request.acknowledgedBelow) acknowledged")
         }
         var replies = 0
-        let known = request.isLane ? lanes.session(of: request.client) : sessions.session(of: request.client)
+        let known = request.isFromShard ? channels.session(of: request.client) : sessions.session(of: request.client)
         if let session = known {
             guard request.opened == session.opened || (request.opened > session.opened && mayBegin) else {
                 throw Self.expired
             }
             if request.opened == session.opened {
                 if let reply = session.reply(to: request.number), reply.outcome.isBlank {
-                    guard request.isLane else { throw Self.erased }
+                    guard request.isFromShard else { throw Self.erased }
                     return .answered(.done(reply.ofErased))
                 }
                 if let reply = session.reply(to: request.number) {
@@ -62,7 +62,7 @@ extension ShardMachine {
                 guard session.bytes <= settings.sessionReplyBytesMax else { throw Self.tooManyReplies }
             }
         } else {
-            guard request.isLane || mayBegin else { throw Self.expired }
+            guard request.isFromShard || mayBegin else { throw Self.expired }
         }
         if let session = proposals.session(of: request.client) {
             if !settings.broken.contains(.decideRetryAgain), let pending = proposals.pending(request, in: session) {
@@ -140,7 +140,7 @@ extension StoredReply {
     /// The answer about an erased receiver says only whether it had accepted the message.
     fileprivate var ofErased: StoredReply {
         var reply = self
-        reply.outcome = Outcome(
+        reply.outcome = CommandResult(
             json: Array("null".utf8),
             refusalMessage: outcome.isRefusal ? "the receiver had refused it, and is erased" : nil)
         return reply

@@ -59,7 +59,7 @@ struct SessionTable: Sendable {
     var count: Int { recency.count }
 
     /// The place for a client whose session is unknown here: after all others.
-    var nextPlace: Int64 {
+    var nextEpoch: Int64 {
         let (next, isPastEnd) = newest.addingReportingOverflow(1)
         return isPastEnd ? .max : next
     }
@@ -131,10 +131,10 @@ struct SessionTable: Sendable {
     }
 
     private mutating func insert(_ reply: NumberedReply, at position: Int) {
-        let place = sessions[position].replies.place(of: reply.number)
+        let epoch = sessions[position].replies.epoch(of: reply.number)
         // The first answer is kept.
-        guard !place.isTaken else { return }
-        sessions[position].replies.insert(reply, at: place.offset)
+        guard !epoch.isTaken else { return }
+        sessions[position].replies.insert(reply, at: epoch.offset)
         let size = Self.size(of: reply.reply)
         sessions[position].bytes += size
         bytes += size
@@ -169,9 +169,9 @@ extension SessionTable {
     /// Erases the answers of these entries.
     mutating func erase(_ entries: Set<LogIndex>) {
         for position in positions.values.sorted() {
-            for place in sessions[position].replies.indices
-            where entries.contains(sessions[position].replies[place].reply.index) {
-                sessions[position].replies[place].reply.blank()
+            for epoch in sessions[position].replies.indices
+            where entries.contains(sessions[position].replies[epoch].reply.index) {
+                sessions[position].replies[epoch].reply.blank()
                 markChanged(position)
             }
         }
@@ -203,8 +203,8 @@ extension SessionTable {
 extension SessionTable.Session {
     /// The recorded reply to request `number`.
     func reply(to number: UInt64) -> StoredReply? {
-        let place = replies.place(of: number)
-        return place.isTaken ? replies[place.offset].reply : nil
+        let epoch = replies.epoch(of: number)
+        return epoch.isTaken ? replies[epoch.offset].reply : nil
     }
 }
 
@@ -214,7 +214,7 @@ extension StoredReply {
 
 extension Deque<NumberedReply> {
     /// Where the reply to request `number` is or would be.
-    fileprivate func place(of number: UInt64) -> (offset: Int, isTaken: Bool) {
+    fileprivate func epoch(of number: UInt64) -> (offset: Int, isTaken: Bool) {
         // Clients count upwards, so it is nearly always after the last.
         guard let last, last.number >= number else { return (count, false) }
         var low = 0

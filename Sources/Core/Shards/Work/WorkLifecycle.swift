@@ -20,7 +20,7 @@ extension ShardMachine {
 
     /// Due items, each once until it is completed or given back.
     package mutating func takeWork(
-        at now: Instant, wall: WallTime, except holds: @autoclosure () -> WorkHolds = WorkHolds()
+        at now: Instant, wall: WallTime, except holds: @autoclosure () -> SuspendedWork = SuspendedWork()
     ) -> [WorkItem] {
         guard schedule != nil, !work.items.isEmpty else { return [] }
         let holds = holds()
@@ -31,8 +31,8 @@ extension ShardMachine {
     }
 
     /// The number of items of each type that ever existed.
-    package mutating func workStandings() -> [(type: WorkType, standing: WorkStanding)] {
-        WorkType.allCases.compactMap { type in work.standing(of: type).map { (type, $0) } }
+    package mutating func workSummaries() -> [(type: WorkType, summary: WorkSummary)] {
+        WorkType.allCases.compactMap { type in work.summary(of: type).map { (type, $0) } }
     }
 
     /// Timers that the owner has not fired because they are held.
@@ -44,11 +44,11 @@ extension ShardMachine {
 
     /// The request id of a message at its receiver.
     package mutating func request(for item: WorkItem, _ message: EntityMessage, from shard: ShardID) -> SessionRequest {
-        let lane = Lane(of: message)
+        let channel = MessageChannel(of: message)
         return SessionRequest(
-            client: lane.client(of: shard), opened: SessionRequest.laneOpened, number: item.id,
+            client: channel.client(of: shard), opened: SessionRequest.channelEpoch, number: item.id,
             acknowledgedBelow: settings.broken.contains(.acknowledgeEarly)
-                ? item.id : work.acknowledgedBelow(lane, for: item.id))
+                ? item.id : work.acknowledgedBelow(channel, for: item.id))
     }
 
     /// Every item, by number, for operators.
@@ -91,7 +91,8 @@ extension ShardMachine {
     @inline(__always)
     func checkWork(of command: CommandRequest) throws(Failure) {
         guard let id = command.work else { return }
-        guard let item = work.items[id], !completing.contains(id), TimerKey(item).map({ renewing[$0] == nil }) ?? true
+        guard let item = work.items[id], !completing.contains(id),
+            TimerKey(item).map({ changingTimers[$0] == nil }) ?? true
         else {
             throw Failure(.conflict, "work \(id) of the shard is completed")
         }
@@ -99,11 +100,11 @@ extension ShardMachine {
 
     /// If a message cannot be decided, its sender still needs an answer; nil if the caller gets the failure itself.
     @inline(__always)
-    func verdict(on command: CommandRequest, _ failure: Failure) -> Outcome? {
-        guard case .session(let request) = command.request, request.isLane else { return nil }
+    func refusal(on command: CommandRequest, _ failure: Failure) -> CommandResult? {
+        guard case .session(let request) = command.request, request.isFromShard else { return nil }
         switch failure.code {
         case .malformed, .unstorable, .tooLarge:
-            return Outcome(json: Array("null".utf8), refusalMessage: failure.message)
+            return CommandResult(json: Array("null".utf8), refusalMessage: failure.message)
         default: return nil
         }
     }
@@ -168,7 +169,7 @@ extension ShardMachine {
 
     /// A timer as of the newest proposal; nil if it is not set. A parked one has no due time.
     private func newestTimer(_ key: TimerKey) -> (order: TimerOrder, due: Moment?)? {
-        guard renewing[key] != nil else {
+        guard changingTimers[key] != nil else {
             guard let item = work.timer(key), case .timer(let order) = item.order else { return nil }
             return (order, item.parked == nil ? item.due.map { Moment(milliseconds: $0) } : nil)
         }
@@ -208,7 +209,7 @@ extension ShardMachine {
             switch action {
             case .done(let numbers): completing.formUnion(numbers)
             case .park(let parked): completing.insert(parked.work)
-            default: if let key = TimerKey(action, of: entity) { renewing[key, default: 0] += 1 }
+            default: if let key = TimerKey(action, of: entity) { changingTimers[key, default: 0] += 1 }
             }
         }
     }
@@ -216,8 +217,8 @@ extension ShardMachine {
     /// The proposal is applied, and the work table is up to date.
     mutating func noteApplied(_ actions: [Action], of entity: [UInt8]) {
         for action in actions {
-            guard let key = TimerKey(action, of: entity), let count = renewing[key] else { continue }
-            renewing[key] = count > 1 ? count - 1 : nil
+            guard let key = TimerKey(action, of: entity), let count = changingTimers[key] else { continue }
+            changingTimers[key] = count > 1 ? count - 1 : nil
         }
     }
 
@@ -237,7 +238,7 @@ extension ShardMachine {
         guard !actions.isEmpty else { return }
         for action in actions {
             switch action {
-            case .erase(let erasure): bury(erasure, at: applied.next)
+            case .erase(let erasure): applyErasure(erasure, at: applied.next)
             case .quarantine(let entity): quarantines.insert(entity)
             case .release(let entity): quarantines.remove(entity)
             default: break

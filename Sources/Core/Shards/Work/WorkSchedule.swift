@@ -4,7 +4,7 @@ import HoldfastEntities
 package import HoldfastPrimitives
 
 /// Work that waits on every node until an operator releases it.
-package struct WorkHolds: Sendable {
+package struct SuspendedWork: Sendable {
     /// Handlers whose effects are paused.
     package var handlers: [String]
     /// Timers that were due before this are held.
@@ -102,7 +102,7 @@ struct WorkSchedule: Sendable {
     func attempts(of item: UInt64) -> FailedAttempts { attempts[item] ?? FailedAttempts() }
 
     /// Items that are no longer held become due again.
-    mutating func release(from table: WorkTable, except holds: WorkHolds) {
+    mutating func release(from table: WorkTable, except holds: SuspendedWork) {
         if holds.timersBefore == nil, !heldTimers.isEmpty {
             for id in heldTimers { if let due = table.items[id]?.due { timers.insert(Timed(time: due, id: id)) } }
             heldTimers = []
@@ -120,7 +120,8 @@ struct WorkSchedule: Sendable {
     }
 
     /// Due items; marks them as under way.
-    mutating func take(from table: WorkTable, at now: Instant, _ wall: WallTime, except holds: WorkHolds) -> [WorkItem]
+    mutating func take(from table: WorkTable, at now: Instant, _ wall: WallTime, except holds: SuspendedWork)
+        -> [WorkItem]
     {
         var result: [WorkItem] = []
         while busy.count < Self.busyMax, let first = ready.min, first.time <= now.nanoseconds {

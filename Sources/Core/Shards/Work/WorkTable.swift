@@ -94,7 +94,7 @@ struct TimerKey: Hashable, Sendable {
 
 /// Messages of a shard whose numbers are acknowledged together. Messages to one kind are spread over a few lanes by
 /// entity id, so that a receiver that does not answer delays few others.
-struct Lane: Hashable, Sendable {
+struct MessageChannel: Hashable, Sendable {
     var kind: String
     var slot: UInt64
 
@@ -113,8 +113,8 @@ struct Lane: Hashable, Sendable {
 
 extension SessionRequest {
     /// The `opened` of a lane's session. Shards never forget these sessions, and clients cannot use it.
-    package static let laneOpened = Int64.min + 1
-    package var isLane: Bool { opened == Self.laneOpened }
+    package static let channelEpoch = Int64.min + 1
+    package var isFromShard: Bool { opened == Self.channelEpoch }
 }
 
 /// A shard's open messages, timers and effects. Depends on the log alone, so it is equal on every replica.
@@ -127,7 +127,7 @@ struct WorkTable: Sendable {
     private(set) var lineage: UInt64 = 0
     private var timers: [TimerKey: UInt64] = [:]
     /// Open messages by lane, in the order of their numbers.
-    private var lanes: [Lane: Deque<UInt64>] = [:]
+    private var channels: [MessageChannel: Deque<UInt64>] = [:]
 
     init(items: [WorkItem] = [], next: UInt64 = 1, lineage: UInt64 = 0) {
         self.next = next
@@ -225,7 +225,7 @@ struct WorkTable: Sendable {
     private mutating func insert(_ item: WorkItem) {
         set(item)
         switch item.order {
-        case .tell(let message): lanes[Lane(of: message), default: []].append(item.id)
+        case .tell(let message): channels[MessageChannel(of: message), default: []].append(item.id)
         case .timer(let order): timers[TimerKey(entity: item.entity, name: order.name)] = item.id
         default: break
         }
@@ -236,10 +236,10 @@ struct WorkTable: Sendable {
         counts[item.type]!.remove(item)
         switch item.order {
         case .tell(let message):
-            let lane = Lane(of: message)
+            let channel = MessageChannel(of: message)
             // It is nearly always the first.
-            if let place = lanes[lane]?.firstIndex(of: item.id) { lanes[lane]!.remove(at: place) }
-            if lanes[lane]?.isEmpty == true { lanes[lane] = nil }
+            if let place = channels[channel]?.firstIndex(of: item.id) { channels[channel]!.remove(at: place) }
+            if channels[channel]?.isEmpty == true { channels[channel] = nil }
         case .timer(let order): timers[TimerKey(entity: item.entity, name: order.name)] = nil
         default: break
         }
@@ -252,7 +252,7 @@ struct WorkTable: Sendable {
     }
 
     /// The number of items of this type; nil if there never were any.
-    mutating func standing(of type: WorkType) -> WorkStanding? { counts[type]?.standing(among: items) }
+    mutating func summary(of type: WorkType) -> WorkSummary? { counts[type]?.summary(among: items) }
 
     func timer(_ key: TimerKey) -> WorkItem? { timers[key].flatMap { items[$0] } }
 
@@ -265,7 +265,9 @@ struct WorkTable: Sendable {
     }
 
     /// Every message of the lane below this number is completed, so the receiver may forget its answers.
-    func acknowledgedBelow(_ lane: Lane, for number: UInt64) -> UInt64 { lanes[lane]?.first ?? number }
+    func acknowledgedBelow(_ channel: MessageChannel, for number: UInt64) -> UInt64 {
+        channels[channel]?.first ?? number
+    }
 
     /// Saturates.
     private static func sum(_ left: Int64, _ right: Int64) -> Int64 {
@@ -275,7 +277,7 @@ struct WorkTable: Sendable {
 }
 
 /// How many work items of one type a shard has, for operators.
-package struct WorkStanding: Hashable, Sendable {
+package struct WorkSummary: Hashable, Sendable {
     /// Items that proceed by themselves.
     package var waiting: Int
     /// Items that wait for an operator.
@@ -284,7 +286,7 @@ package struct WorkStanding: Hashable, Sendable {
     package var oldest: WallTime?
 }
 
-/// Updates a `WorkStanding` with every change, as there may be too many items to count them on demand.
+/// Updates a `WorkSummary` with every change, as there may be too many items to count them on demand.
 struct WorkCount: Sendable {
     private var waiting = 0
     private var parked = 0
@@ -315,8 +317,8 @@ struct WorkCount: Sendable {
         if item.parked == nil { waiting -= 1 } else { parked -= 1 }
     }
 
-    mutating func standing(among items: [UInt64: WorkItem]) -> WorkStanding {
+    mutating func summary(among items: [UInt64: WorkItem]) -> WorkSummary {
         while let first = times.min, !first.isCurrent(among: items) { times.removeMin() }
-        return WorkStanding(waiting: waiting, parked: parked, oldest: times.min?.since)
+        return WorkSummary(waiting: waiting, parked: parked, oldest: times.min?.since)
     }
 }

@@ -27,7 +27,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private let start: FeedStart
     private let wanted: WantedEvents<E>
     private let isShared: Bool
-    private let hold = HoldBox()
+    private let hold = ClaimBox()
 
     init(
         _ name: String, _ entities: EntityCollection<E>, _ start: FeedStart, _ wanted: WantedEvents<E>, isShared: Bool
@@ -113,10 +113,10 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
 }
 
 /// The newest reader's right to acknowledge.
-private final class HoldBox: Sendable {
-    private let hold = Mutex<(any ConsumerHold)?>(nil)
+private final class ClaimBox: Sendable {
+    private let hold = Mutex<(any ConsumerClaim)?>(nil)
 
-    var value: (any ConsumerHold)? {
+    var value: (any ConsumerClaim)? {
         get { hold.withLock { $0 } }
         set { hold.withLock { $0 = newValue } }
     }

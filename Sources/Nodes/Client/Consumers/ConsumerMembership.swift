@@ -8,7 +8,7 @@ internal import Synchronization
 ///
 /// Its requests renew its lease, and between them `ConsumerPresence` does. A reader that ends without `leave` loses its
 /// shards after `ConsumerRecord.Share.length`.
-package final class ConsumerMembership: ConsumerHold {
+package final class ConsumerMembership: ConsumerClaim {
     package let name: String
     private let table: ConsumerTable
     private let part: Mutex<SharedPart>

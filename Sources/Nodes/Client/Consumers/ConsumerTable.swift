@@ -193,7 +193,8 @@ package struct ConsumerTable: Sendable {
         let command = DirectoryCommand.registerKind(name: ConsumerRecord.kind, shards: Self.shards, replication: nil)
         let body: [UInt8]
         do throws(JSONError) { body = try JSON.encode(command) } catch { throw Failure(.malformed, "\(error)") }
-        if case .failed(let failure) = await records.channel.perform(.cluster(.directory(body)), timeout: records.timeout)
+        if case .failed(let failure) = await records.channel.perform(
+            .cluster(.directory(body)), timeout: records.timeout)
         {
             throw failure.failure
         }
@@ -260,7 +261,7 @@ package struct ConsumerTable: Sendable {
 }
 
 /// A reader's right to move a consumer's position.
-package protocol ConsumerHold: Sendable {
+package protocol ConsumerClaim: Sendable {
     var name: String { get }
     /// Acknowledges everything before the position.
     /// - Throws: `.consumerTaken` if another reader has taken over the name.
@@ -268,7 +269,7 @@ package protocol ConsumerHold: Sendable {
 }
 
 /// The right of a single reader, until another one takes over.
-package struct ConsumerLease: ConsumerHold {
+package struct ConsumerLease: ConsumerClaim {
     let table: ConsumerTable
     package let name: String
     let number: UInt64
@@ -280,7 +281,7 @@ package struct ConsumerLease: ConsumerHold {
     }
 }
 
-extension ConsumerHold {
+extension ConsumerClaim {
     /// Adds what to do if the position can no longer be used.
     package func explaining(_ error: FeedError) -> FeedError {
         var error = error

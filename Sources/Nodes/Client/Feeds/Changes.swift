@@ -36,7 +36,7 @@ package final class BatchPositions: Sendable {
         var events: Range<Int>
         /// The entry with which the shard's next run begins. The position must stay before it until that run is
         /// processed.
-        var next: LogPlace?
+        var next: LogCursor?
     }
 
     private let batch: FeedBatch
@@ -49,7 +49,7 @@ package final class BatchPositions: Sendable {
             if runs.last?.shard != item.shard { runs.append(Run(shard: item.shard, events: offset..<offset)) }
             runs[runs.count - 1].events = runs[runs.count - 1].events.lowerBound..<offset + 1
         }
-        var next: [Int: LogPlace] = [:]
+        var next: [Int: LogCursor] = [:]
         for run in runs.indices.reversed() {
             runs[run].next = next[runs[run].shard]
             next[runs[run].shard] = batch.events[runs[run].events.lowerBound].event.place

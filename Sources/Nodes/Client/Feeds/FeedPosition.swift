@@ -10,7 +10,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     /// Identifies the history of the cluster and the kind.
     let history: UInt64
     /// By shard; nil for the oldest event.
-    package var places: [LogPlace?]
+    package var places: [LogCursor?]
     /// The shard to read first, so that a busy one does not exclude the others.
     var turn: Int
 
@@ -104,7 +104,7 @@ extension ByteWriter {
     }
 
     /// Indexes are below 2⁶², which leaves a bit to mark that a part of the entry has been read.
-    fileprivate mutating func write(_ place: LogPlace?) {
+    fileprivate mutating func write(_ place: LogCursor?) {
         guard let place else { return writeVariable(0) }
         writeVariable((place.index.rawValue + 1) << 1 | (place.passed > 0 ? 1 : 0))
         writeVariable(place.term.rawValue)
@@ -123,12 +123,12 @@ extension ByteReader {
         throw MalformedBytes("a number of more than 64 bits")
     }
 
-    fileprivate mutating func readPlace() throws(MalformedBytes) -> LogPlace? {
+    fileprivate mutating func readPlace() throws(MalformedBytes) -> LogCursor? {
         let first = try readVariable()
         guard first > 0 else { return nil }
         guard first >> 1 > 0, first >> 1 <= 1 << 62 else { throw MalformedBytes("an index out of range") }
         let (index, term) = (LogIndex((first >> 1) - 1), Term(try readVariable()))
-        return LogPlace(index: index, term: term, passed: first & 1 == 0 ? 0 : UInt32(clamping: try readVariable()))
+        return LogCursor(index: index, term: term, passed: first & 1 == 0 ? 0 : UInt32(clamping: try readVariable()))
     }
 }
 

@@ -84,7 +84,7 @@ extension KindQuestions {
     /// The position before the first event ever. Reading from it fails if that event is trimmed.
     package var beginning: FeedPosition {
         var position = oldest
-        for shard in 0..<shards { position.places[shard] = LogPlace(index: .zero, term: .zero) }
+        for shard in 0..<shards { position.places[shard] = LogCursor(index: .zero, term: .zero) }
         return position
     }
 
@@ -108,7 +108,7 @@ extension KindQuestions {
     {
         var batch = FeedBatch(position: start)
         var asked = (0..<shards).map { (start.turn + $0) % shards }.filter { !resting.contains($0) }
-        var gone: [Int: LogPlace] = [:]
+        var gone: [Int: LogCursor] = [:]
         var problem: Failure?
         var next: Int?
         let end = ContinuousClock.now + Self.pageTime

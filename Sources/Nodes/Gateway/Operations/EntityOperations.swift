@@ -52,7 +52,7 @@ private func list(_ request: APIRequest) async throws -> Answer {
         @ExplicitNull var next: String?
     }
     let limit = try request.limit()
-    let selection = ListWish(
+    let selection = ListQuery(
         prefix: try request.limits.prefix(within: request.text(.prefix) ?? ""),
         condition: request.text(.condition) ?? "", after: request.text(.after))
     let page = try await request.questions(about: request.target.kind).list(selection, limit: limit)
@@ -166,7 +166,7 @@ package struct ErasureDocument: Encodable, Sendable {
     package var receipt: Receipt
     /// The nodes whose journals no longer contain anything of the entity.
     package var clean: [NodeID]
-    package var pending: [ErasureStanding.Pending]
+    package var pending: [ErasureProgress.PendingNode]
 
     package struct Receipt: Encodable, Sendable {
         package var shard: String

@@ -51,7 +51,7 @@ private func rebuild(_ request: APIRequest) async throws -> Answer {
     let body = try await request.body(as: Body.self)
     let states = try await request.backend.remake(body.id, of: body.kind, timeout: request.timeout)
     request.audit("remake states", body.id.map { "\(body.kind)/\($0)" } ?? body.kind)
-    return Answer(json: RemakeDocument(body.kind, states))
+    return Answer(json: RebuildDocument(body.kind, states))
 }
 
 /// A kind, and which versions of its code run and are active, as HTTP and `--json` show it.
@@ -127,7 +127,7 @@ package struct ActivationDocument: Codable, Sendable {
 }
 
 /// The result of rebuilding states from their events, as HTTP and `--json` show it.
-package struct RemakeDocument: Encodable, Sendable {
+package struct RebuildDocument: Encodable, Sendable {
     package var kind: String
     /// The number of rebuilt states.
     package var entities: Int
@@ -140,7 +140,7 @@ package struct RemakeDocument: Encodable, Sendable {
         package var reason: String
     }
 
-    package init(_ kind: String, _ found: RemadeStates) {
+    package init(_ kind: String, _ found: RebuiltStates) {
         self.kind = kind
         entities = found.entities
         nodes = found.nodes.sorted()

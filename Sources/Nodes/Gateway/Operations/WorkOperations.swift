@@ -190,7 +190,7 @@ package struct HandlerDocument: Encodable, Sendable {
     package var waiting: Int
     package var paused: Bool
 
-    package init(_ handler: HandlerStanding) {
+    package init(_ handler: HandlerStatus) {
         (name, nodes, waiting, paused) = (handler.name, handler.nodes, handler.waiting, handler.isPaused)
     }
 }

@@ -3,6 +3,7 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastJournal
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 internal import NIOCore
 internal import Synchronization

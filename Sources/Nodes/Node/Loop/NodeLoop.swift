@@ -3,6 +3,7 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastJournal
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 internal import HoldfastTransport
@@ -185,7 +186,7 @@ final class NodeLoop {
         for read in outputs.reads { begin(read) }
         for token in outputs.readsAbandoned { reads.end(token) }
         for run in outputs.effects { perform(run) }
-        for run in outputs.trials { rehearse(run) }
+        for run in outputs.trials { dryRun(run) }
         for change in outputs.changes {
             guard let watchers = watchers[change] else { continue }
             for key in watchers.keys.sorted() { watchers[key]?() }
@@ -284,7 +285,7 @@ final class NodeLoop {
             })
     }
 
-    private func rehearse(_ run: TrialRun) {
+    private func dryRun(_ run: TrialRun) {
         let done = inTurn { [logger] (engine: Engine, result: (end: TrialEnd, code: Int32)) in
             if result.end == .impossible {
                 logger.warning(
@@ -293,8 +294,8 @@ final class NodeLoop {
             engine.tried(run, result.end)
         }
         // If one of many executions takes long, it is tried again alone, so that the others need not wait.
-        let limits = Rehearsal.Limits(pieceMilliseconds: run.isAlone ? nil : 100)
-        Rehearsal.run(run.count, limits: limits, { [engine] number in engine.rehearse(number, of: run) }) {
+        let limits = ForkedTrial.Limits(pieceMilliseconds: run.isAlone ? nil : 100)
+        ForkedTrial.run(run.count, limits: limits, { [engine] number in engine.dryRun(number, of: run) }) {
             [loop] end, code in loop.execute { done(.success((end, code))) }
         }
     }
@@ -316,10 +317,10 @@ final class NodeLoop {
     }
 
     private func connect(to peers: [EngineOutputs.PeerAddress]) {
-        var known: [Peer] = []
+        var known: [PeerEndpoint] = []
         for peer in peers {
             guard let address = try? NetworkAddress(parsing: peer.address) else { continue }
-            known.append(Peer(node: peer.node, address: address))
+            known.append(PeerEndpoint(node: peer.node, address: address))
         }
         transport.setPeers(known)
     }
@@ -449,7 +450,7 @@ extension NodeLoop: TransportDelegate {
 
     func clientDisconnected(_ client: ConnectionID) { engine.clientDisconnected(ClientID(client.rawValue)) }
 
-    func rejected(by peer: Peer, _ rejection: Rejection) {
+    func rejected(by peer: PeerEndpoint, _ rejection: Rejection) {
         // A single node's knowledge may be out of date. But these codes mean that our own file is in doubt, or that a
         // committed entry of the directory has removed this node forever. A node of another cluster may have got a dead
         // member's address.

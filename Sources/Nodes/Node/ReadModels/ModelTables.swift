@@ -53,21 +53,21 @@ extension ModelTables {
     }
 
     /// Lets the shards skip the changes at which they wait, and returns those.
-    package func skipStops() throws -> [ReadModelStanding.Stop] {
+    package func skipStops() throws -> [ReadModelStatus.Stop] {
         let stops = try stops()
         try query("UPDATE holdfast_stopped SET skip = true")
         return stops
     }
 
-    private func stops() throws -> [ReadModelStanding.Stop] {
+    private func stops() throws -> [ReadModelStatus.Stop] {
         try query("SELECT kind, id, revision, error FROM holdfast_stopped WHERE NOT skip ORDER BY kind, shard").map {
-            ReadModelStanding.Stop(
+            ReadModelStatus.Stop(
                 kind: $0.text("kind"), id: $0.text("id"), revision: $0.number("revision"), error: $0.text("error"))
         }
     }
 
     /// Adds what the tables say to the state of a read model without rows.
-    package func complete(_ empty: ReadModelStanding) throws -> ReadModelStanding {
+    package func complete(_ empty: ReadModelStatus) throws -> ReadModelStatus {
         var state = empty
         state.version = try model()?.version
         state.isRebuilding = try isRebuildWanted()
@@ -139,7 +139,7 @@ extension SQLRowStore {
     package func isRebuildWanted() async throws -> Bool { try await run { try $0.isRebuildWanted() } }
 }
 
-extension ReadModelStanding {
+extension ReadModelStatus {
     /// The state of a read model without rows.
     package init(name: String, path: String, kinds: [String]) {
         self.init(name: name, path: path, version: nil, positions: [:], stops: [], isRebuilding: false)

@@ -1,6 +1,7 @@
 internal import HoldfastEngine
 package import HoldfastEntities
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 package import Logging
 public import ServiceLifecycle
 internal import Synchronization
@@ -11,16 +12,16 @@ public protocol ReadModelSet: Sendable {
     /// The services that keep them up to date, to run beside a node.
     func services(beside node: Node) throws -> [any Service]
     /// The state of each, by its file.
-    func standings() async throws -> [ReadModelStanding]
+    func standings() async throws -> [ReadModelStatus]
     /// Asks the process that writes a read model to rebuild its rows; the old ones stay until then.
     func rebuild(_ name: String) async throws
     /// Skips the changes at which the shards of a read model wait.
     /// - Returns: those changes.
-    func skip(_ name: String) async throws -> [ReadModelStanding.Stop]
+    func skip(_ name: String) async throws -> [ReadModelStatus.Stop]
 }
 
 /// The state of a read model.
-public struct ReadModelStanding: Hashable, Sendable {
+public struct ReadModelStatus: Hashable, Sendable {
     /// The projection's name.
     public var name: String
     /// The SQLite file.
@@ -73,7 +74,7 @@ public struct ReadModelStanding: Hashable, Sendable {
 package protocol RowHome: Sendable {
     associatedtype Store: RowStore
 
-    var place: RowPlace { get }
+    var place: StoreLocation { get }
     /// Opens the rows for writing, or creates them.
     /// - Returns: nil while another process writes them.
     func open() async throws -> Store?
@@ -242,7 +243,7 @@ struct Obstacle {
     var error: String
     var level = Logger.Level.error
 
-    init(_ fault: any Error, at place: RowPlace) {
+    init(_ fault: any Error, at place: StoreLocation) {
         let failure = (fault as? FeedError)?.failure ?? fault as? Failure
         error = failure?.message ?? "\(fault)"
         switch failure?.code {

@@ -1,6 +1,7 @@
-package import HoldfastEngine
+internal import HoldfastEngine
 package import HoldfastEntities
 package import HoldfastJSON
+package import HoldfastProtocol
 internal import Logging
 
 /// Keeps a read model's rows up to date with the feed of one kind.

@@ -1,5 +1,6 @@
 internal import HoldfastEngine
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 
 /// Stores a read model's rows, and the position in each kind's feed: an SQLite file, or a schema in PostgreSQL.
 ///
@@ -8,7 +9,7 @@ package protocol RowStore: Sendable {
     /// The connection for an author's code.
     associatedtype Database
 
-    var place: RowPlace { get }
+    var place: StoreLocation { get }
     /// The version of the projection that made the rows.
     var version: Int { get }
 
@@ -48,7 +49,7 @@ extension RowStore {
 }
 
 /// The name of a place in the log, and how to delete what is there.
-package struct RowPlace: Sendable {
+package struct StoreLocation: Sendable {
     package var key: String
     package var name: String
     package var removal: String

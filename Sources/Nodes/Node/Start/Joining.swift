@@ -4,6 +4,7 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastJournal
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastTransport
 internal import Logging
 internal import NIOCore
@@ -218,6 +219,6 @@ final class BlankListener: TransportDelegate {
     func received(_ frame: [UInt8], from node: NodeID, isBulk: Bool) {}
     func clientConnected(_ client: ConnectionID, hello: Hello) {}
     func clientDisconnected(_ client: ConnectionID) {}
-    func rejected(by peer: Peer, _ rejection: Rejection) {}
+    func rejected(by peer: PeerEndpoint, _ rejection: Rejection) {}
     func readCycleEnded() {}
 }

@@ -5,6 +5,7 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastJournal
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 internal import HoldfastTransport
@@ -32,7 +33,7 @@ struct NodeStarter: Sendable {
     let loop: any EventLoop
 
     /// How this node gets into its cluster.
-    private enum Place {
+    private enum Identification {
         /// It is a member already. The members' addresses may have changed: `met` are the nodes that answered at the
         /// seeds.
         case known(cluster: UniqueID, node: NodeID, met: [Identity])
@@ -87,7 +88,7 @@ struct NodeStarter: Sendable {
         let reserved = NetworkAddress(host: listen.host, port: reservation.port)
         let advertised = try advertised(reserved, seeds, security)
         let network = TransportSettings.under(security)
-        let place = try await findPlace(
+        let place = try await identify(
             recovery, seeds, advertised: advertised, listen: reserved, network)
         let loop = loop
         let configuration = configuration
@@ -256,10 +257,10 @@ struct NodeStarter: Sendable {
         }
     }
 
-    private func findPlace(
+    private func identify(
         _ recovery: Recovery, _ seeds: [NetworkAddress], advertised: String, listen: NetworkAddress,
         _ network: TransportSettings
-    ) async throws -> Place {
+    ) async throws -> Identification {
         if let cluster = recovery.identity.cluster, let node = recovery.identity.node {
             let met = try await checkSeeds(seeds.filter { $0.description != advertised }, belongTo: cluster, network)
             return .known(cluster: cluster, node: node, met: met)
@@ -284,7 +285,7 @@ struct NodeStarter: Sendable {
     private func join(
         _ recovery: Recovery, _ seeds: [NetworkAddress], advertised: String, _ network: TransportSettings,
         _ blank: NIOLoopBound<BlankListener>
-    ) async throws -> Place {
+    ) async throws -> Identification {
         if configuration.foundsAsFirstSeed,
             let cluster = try await FirstSeed(
                 configuration: configuration, seeds: seeds, network: network, loop: loop, blank: blank
@@ -322,7 +323,7 @@ struct NodeStarter: Sendable {
     }
 
     private static func makeCore(
-        _ place: Place, _ recovery: Recovery, _ journal: Journal, _ runtimes: [KindRuntime],
+        _ place: Identification, _ recovery: Recovery, _ journal: Journal, _ runtimes: [KindRuntime],
         _ configuration: NodeConfiguration, _ loop: any EventLoop, address: NodeAddress
     ) throws -> NodeLoop {
         let clock = MonotonicClock()
@@ -333,15 +334,15 @@ struct NodeStarter: Sendable {
             case .joined(let map, let node): (map.cluster, node)
             }
         holdfast_guard_thread()
-        let (mark, last) = takeMark(configuration)
+        let (recorder, last) = openExecutionFile(configuration)
         let watchdog = Watchdog(
             limits: Watchdog.Limits(processor: configuration.executionTimeout), logger: configuration.logger)
-        watchdog.start(mark)
+        watchdog.start(recorder)
         let entropy = EntropyPool()
         let engine = Engine(
             recovery: recovery, cluster: cluster, node: node, runtimes: runtimes, settings: configuration.engine,
             seed: UInt64.random(in: .min ... .max), entropy: { entropy.next() }, now: clock.now, wall: clock.wall,
-            mark: mark, lastExecution: last)
+            recorder: recorder, lastExecution: last)
         switch place {
         case .known(_, _, let met):
             engine.announceStart(address: address)
@@ -363,8 +364,8 @@ struct NodeStarter: Sendable {
 
     /// From now on the folder records what is being executed. What the last process was executing when it crashed first
     /// runs in a forked copy.
-    private static func takeMark(_ configuration: NodeConfiguration) -> (DecisionMark?, LastExecution?) {
-        guard let (mark, found) = DecisionMark.take(from: configuration.dataDirectory) else {
+    private static func openExecutionFile(_ configuration: NodeConfiguration) -> (ExecutionFile?, LastExecution?) {
+        guard let (recorder, found) = ExecutionFile.take(from: configuration.dataDirectory) else {
             configuration.logger.warning("the folder takes no mark of what is being executed")
             return (nil, nil)
         }
@@ -377,7 +378,7 @@ struct NodeStarter: Sendable {
                     "request": "\(found.request.map(String.init(describing:)) ?? "none")",
                 ])
         }
-        return (mark, found)
+        return (recorder, found)
     }
 
     private static func listen(

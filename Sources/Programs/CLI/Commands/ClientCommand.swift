@@ -1,5 +1,4 @@
 import ArgumentParser
-import HoldfastClientWriter
 
 struct ClientCommand: ParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(

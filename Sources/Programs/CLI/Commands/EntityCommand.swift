@@ -177,7 +177,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         let next = try await cluster.withCluster { cluster in
             let timeout = self.cluster.limit
             let questions = try await cluster.questions(about: kind, timeout: timeout)
-            var wish = ListWish(prefix: prefix, condition: condition, after: after)
+            var wish = ListQuery(prefix: prefix, condition: condition, after: after)
             var left = limit ?? .max
             while true {
                 let page = try await questions.list(wish, limit: min(left, Self.pageLimit))
@@ -261,7 +261,7 @@ struct EntityRemake: AsyncParsableCommand {
 
     func run() async throws {
         let document = try await cluster.withCluster {
-            RemakeDocument(kind, try await $0.remake(id, of: kind, timeout: cluster.limit))
+            RebuildDocument(kind, try await $0.remake(id, of: kind, timeout: cluster.limit))
         }
         guard !output.json else { return StandardOutput.json(document) }
         let nodes = document.nodes.map { "\($0)" }.joined(separator: " ")

@@ -236,7 +236,7 @@ struct ConfigurationChecks {
         let configuration = try settings.configuration(logger: .silent)
         try await configuration.check()
         if let gateway = settings.gatewayConfiguration(beside: configuration) {
-            _ = try GatewayEntrance(unreserved: gateway)
+            _ = try GatewayPort(unreserved: gateway)
         }
         return configuration.tls
     }

@@ -46,7 +46,7 @@ struct ConsumerReader {
                 resting: membership?.resting ?? [])
         }
         do { return try await batches?.next() } catch let error as FeedError {
-            let consumer: (any ConsumerHold)? = membership ?? lease
+            let consumer: (any ConsumerClaim)? = membership ?? lease
             throw consumer?.explaining(error) ?? error
         }
     }
@@ -73,7 +73,7 @@ struct ConsumerReader {
 /// again.
 final class ConsumerProgress: Sendable {
     private struct State {
-        var consumer: (any ConsumerHold)?
+        var consumer: (any ConsumerClaim)?
         var done: FeedPosition?
         var acknowledged: FeedPosition?
         var next = ContinuousClock.now
@@ -82,7 +82,7 @@ final class ConsumerProgress: Sendable {
     private let state = Mutex(State())
     private static let interval = Duration.seconds(1)
 
-    func begin(_ consumer: any ConsumerHold, at position: FeedPosition?) {
+    func begin(_ consumer: any ConsumerClaim, at position: FeedPosition?) {
         state.withLock { ($0.consumer, $0.done, $0.acknowledged) = (consumer, position, position) }
     }
 

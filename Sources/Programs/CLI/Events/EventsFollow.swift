@@ -269,7 +269,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
 /// Writes events into a pipe one by one. When its reader takes an event, it has processed the one before.
 private struct PipedEvents {
     /// The shard of the last event that the reader has taken, and the place before that event.
-    private var open: (shard: Int, place: LogPlace?)?
+    private var open: (shard: Int, place: LogCursor?)?
 
     /// - Returns: false if it stopped before the end of the batch.
     mutating func write(_ batch: FeedBatch, _ lines: [String], _ reader: inout ConsumerReader, _ shown: OutputPosition)

@@ -3,7 +3,6 @@ import Foundation
 import HoldfastGateway
 import HoldfastOperations
 import HoldfastProtocol
-import HoldfastTelemetry
 
 /// The pages of `docs/reference`, each printed from the list that the program uses. `ReferenceTests` compares
 /// them with the files.

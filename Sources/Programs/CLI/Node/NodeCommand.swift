@@ -55,7 +55,7 @@ struct NodeCommand: AsyncParsableCommand {
         }
         let configuration = try settings.configuration(logger: logger)
         let entrance = try settings.gatewayConfiguration(beside: configuration).map {
-            (configuration) throws(NodeError) in try GatewayEntrance(configuration)
+            (configuration) throws(NodeError) in try GatewayPort(configuration)
         }
         try await checkShards(settings)
         try await NodeRun(

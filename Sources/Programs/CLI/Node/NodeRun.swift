@@ -6,7 +6,6 @@ import HoldfastGateway
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
-import HoldfastTelemetry
 import Logging
 import ServiceLifecycle
 import UnixSignals
@@ -15,7 +14,7 @@ import UnixSignals
 struct NodeRun: Sendable {
     let configuration: NodeConfiguration
     /// The gateway's port; nil for no HTTP.
-    let entrance: GatewayEntrance?
+    let entrance: GatewayPort?
     let kinds: [any Entity.Type]
     /// The number of shards of each kind; nil for the cluster's, or the default.
     let shards: Int?

@@ -4,7 +4,7 @@ import Logging
 import Synchronization
 
 /// Logs to standard error, one event per line:
-/// `2026-03-01T12:00:00.123Z INFO  The journal is open. groups=11 path=data/1/journal.db`
+/// `2026-03-01T12:00:00.123Z INFO  the journal is open groups=11 path=data/1/journal.db`
 struct LineLogHandler: LogHandler {
     var logLevel = Logger.Level.info
     var metadata = Logger.Metadata()

@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import HoldfastCrashTesting
 import HoldfastOperations
+import HoldfastProcesses
 
 struct CrashTestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProcesses
 import HoldfastSimulator
 
 struct SimulateCommand: AsyncParsableCommand {

@@ -1,6 +1,7 @@
-package import HoldfastEngine
+internal import HoldfastEngine
 package import HoldfastEntities
 public import HoldfastPrimitives
+package import HoldfastProtocol
 import HoldfastRaft
 public import HoldfastShards
 
@@ -177,7 +178,7 @@ extension JournalReader {
     package func feed(_ id: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventForm? = nil)
         throws(JournalError) -> [UInt8]
     {
-        let start: LogPlace
+        let start: LogCursor
         switch selection.start {
         case .after(let place): start = place
         case .oldest, .end: start = try placeBeforeFirst(of: id)
@@ -207,10 +208,10 @@ extension JournalReader {
     /// Larger than most entries.
     private static let entryBytes = 512
 
-    private func placeBeforeFirst(of id: GroupID) throws(JournalError) -> LogPlace {
+    private func placeBeforeFirst(of id: GroupID) throws(JournalError) -> LogCursor {
         try reading { () throws(JournalError) in
             let point = try group(id)?.beforeFirst
-            return LogPlace(index: point?.index ?? .zero, term: point?.term ?? .zero)
+            return LogCursor(index: point?.index ?? .zero, term: point?.term ?? .zero)
         }
     }
 

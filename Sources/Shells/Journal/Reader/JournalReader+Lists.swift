@@ -1,6 +1,7 @@
-public import HoldfastEngine
+internal import HoldfastEngine
 import HoldfastJSON
 public import HoldfastPrimitives
+public import HoldfastProtocol
 public import HoldfastShards
 
 /// Lists entities for clients, and shards and events for the command line.

@@ -1,5 +1,6 @@
 public import HoldfastEngine
 public import HoldfastPrimitives
+public import HoldfastProtocol
 public import HoldfastRaft
 public import HoldfastShards
 
@@ -36,7 +37,7 @@ extension JournalReader {
         throws(JournalError)
     {
         var wanted: [(place: Int, stored: StoredState, count: UInt64)] = []
-        for (place, request) in requests.enumerated() where request.isRemake {
+        for (place, request) in requests.enumerated() where request.isRebuild {
             guard let stored = results[place].state else { continue }
             let count = (stored.revision &+ UInt64(stored.unappliedCount)).subtractingReportingOverflow(request.origin)
             if !count.overflow { wanted.append((place, stored, count.partialValue)) }

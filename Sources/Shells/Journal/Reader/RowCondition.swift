@@ -1,5 +1,6 @@
 import CHoldfastSQLite
 import HoldfastEngine
+import HoldfastProtocol
 
 /// An SQLite expression over an entity's `id`, `revision` and `state`, written by a client.
 ///

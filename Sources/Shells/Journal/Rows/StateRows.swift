@@ -129,7 +129,7 @@ enum StateRows {
             let number: UInt64 = try reader.read()
             var reply = StoredReply(
                 index: LogIndex(try reader.read()), term: Term(try reader.read()), revision: try reader.read(),
-                fingerprint: try reader.read(), outcome: Outcome(json: try reader.readLong(limit: bytes.count)))
+                fingerprint: try reader.read(), outcome: CommandResult(json: try reader.readLong(limit: bytes.count)))
             if try reader.readBool() {
                 reply.outcome.refusalMessage = String(decoding: try reader.readLong(limit: bytes.count), as: UTF8.self)
             }
@@ -170,7 +170,7 @@ enum StateRows {
             reply: StoredReply(
                 index: LogIndex(row.unsigned(3)), term: Term(row.unsigned(4)), revision: row.unsigned(5),
                 fingerprint: row.unsigned(6),
-                outcome: Outcome(json: row.bytes(7), refusalMessage: row.isNull(8) ? nil : row.text(8))))
+                outcome: CommandResult(json: row.bytes(7), refusalMessage: row.isNull(8) ? nil : row.text(8))))
         guard row.unsigned(9) == checksum(replica, found) else {
             throw .corrupt(
                 path, "the checksum of a request key of replica \(replica), entry \(found.reply.index), is wrong")

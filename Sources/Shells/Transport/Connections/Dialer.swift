@@ -25,7 +25,7 @@ final class Dialer: DialingOwner {
         case stopped
     }
 
-    init(to peer: Peer, isBulk: Bool, transport: Transport) {
+    init(to peer: PeerEndpoint, isBulk: Bool, transport: Transport) {
         node = peer.node
         address = peer.address
         self.isBulk = isBulk

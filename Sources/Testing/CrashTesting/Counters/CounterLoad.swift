@@ -5,6 +5,7 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastLinearizability
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 
 /// The load of `holdfast crash-test`: increments and reads of counters, natively and over HTTP.
 package struct CounterLoad: CrashLoad {

@@ -4,6 +4,7 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProcesses
+import HoldfastProtocol
 import HoldfastShards
 
 /// A caller's HTTP connection to one node, or to the next node if that one does not answer.

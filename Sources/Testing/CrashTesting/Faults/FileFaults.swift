@@ -7,6 +7,7 @@ import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProcesses
+import HoldfastProtocol
 import HoldfastShards
 
 /// Faults of the nodes' files and folders.

@@ -4,6 +4,7 @@ import HoldfastEngine
 internal import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProcesses
+internal import HoldfastProtocol
 
 /// Applies the plan's faults until the time is over, and leaves all nodes running.
 final class Nemesis {

@@ -3,6 +3,7 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastLinearizability
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 
 /// Checks the answers that callers get.
 extension Simulation {

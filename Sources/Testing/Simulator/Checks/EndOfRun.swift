@@ -4,6 +4,7 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastLinearizability
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 

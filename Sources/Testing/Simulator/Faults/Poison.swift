@@ -1,6 +1,7 @@
 internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// A command or query that crashes the process that executes it. Callers send it until it is refused.
@@ -42,7 +43,7 @@ struct Poison {
 }
 
 /// Checks what a process is about to execute, like the folder's mark, and crashes it if it is poison.
-final class PoisonMark: ExecutionMark {
+final class PoisonMark: ExecutionRecorder {
     private unowned let host: SimulatedHost
     private var begun: LastExecution?
     init(_ host: SimulatedHost) { self.host = host }

@@ -2,8 +2,8 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastLinearizability
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
-internal import HoldfastRequests
 internal import HoldfastShards
 
 /// A concurrent caller: sends one operation after the other through its program's client.

@@ -3,6 +3,7 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 

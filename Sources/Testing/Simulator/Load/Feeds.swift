@@ -3,6 +3,7 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Reads all events of the kind: asks one shard after the other, at any node, and remembers its position.
@@ -12,7 +13,7 @@ struct FeedReader {
 
     let number: Int
     /// By shard; nil for the oldest event that still exists.
-    var places: [LogPlace?]
+    var places: [LogCursor?]
     var shard = 0
     var asked: Instant?
     var question = EventSelection(start: .oldest, limit: 1)
@@ -106,7 +107,7 @@ extension Simulation {
                 "reader \(number) was told of shard \(shard) through entry \(page.through.index), of which \(log.count) are committed"
             )
         }
-        var from = LogPlace(index: .zero, term: .zero)
+        var from = LogCursor(index: .zero, term: .zero)
         if case .after(let place) = readers[number].question.start {
             from = place
         } else if scenario.settings.retainedEntries != nil, let first = page.events.first {
@@ -125,7 +126,7 @@ extension Simulation {
             var next = FeedWalk(
                 selection,
                 from: page.through.index == from.index
-                    ? from : LogPlace(index: page.through.index, term: page.through.term))
+                    ? from : LogCursor(index: page.through.index, term: page.through.term))
             next.take(log[Int(page.through.index.rawValue)])
             expected += Self.events(next).prefix(
                 Int(page.through.passed) - (page.through.index == from.index ? Int(from.passed) : 0))
@@ -151,7 +152,7 @@ extension Simulation {
             return turn(host) { $0.readEnded(load.token, .failed(.overloadedForNow)) }
         }
         if !broken.contains(.skipChecksums), !group.isSound(0..<group.entries.count) { return damaged(host) }
-        let before = LogPlace(index: group.before.index, term: group.before.term)
+        let before = LogCursor(index: group.before.index, term: group.before.term)
         let place = if case .after(let place) = selection.start { place } else { before }
         let page: [UInt8]
         if place.index < before.index {

@@ -155,9 +155,9 @@ extension Simulation {
         return false
     }
 
-    func refusal(of host: SimulatedHost, by other: SimulatedHost) -> Engine.PeerDoubt? {
+    func refusal(of host: SimulatedHost, by other: SimulatedHost) -> PeerRefusal? {
         guard let node = host.node else { return .removed }
-        return other.engine?.doubt(node, file: host.disk.identity.file, starts: host.disk.identity.starts)
+        return other.engine?.refusal(of: node, file: host.disk.identity.file, starts: host.disk.identity.starts)
     }
 
     /// Breaks the streams in both directions. Each end notices it after a while.

@@ -140,7 +140,7 @@ struct SimulatedDisk {
     /// exist.
     private func state(of request: LoadRequest, _ id: GroupID) -> (state: StoredState?, isPart: Bool) {
         guard let group = groups[id], let stored = group.tables.states[request.entity] else { return (nil, false) }
-        guard request.isRemake, group.before.index == .zero else { return (stored, false) }
+        guard request.isRebuild, group.before.index == .zero else { return (stored, false) }
         let last = stored.revision + UInt64(stored.unappliedCount)
         let records = group.entries.lazy.compactMap { $0.type == .record ? try? EntryRecord(encoded: $0.payload) : nil }
             .filter {

@@ -2,7 +2,7 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastLinearizability
 internal import HoldfastPrimitives
-internal import HoldfastRequests
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// A run: a whole cluster on one thread, with simulated disks, network, clocks and callers.

@@ -1,6 +1,7 @@
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastShards
 
 /// Increments as `holdfast bench` makes them.

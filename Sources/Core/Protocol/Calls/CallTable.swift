@@ -2,7 +2,6 @@ internal import DequeModule
 internal import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
-public import HoldfastProtocol
 
 /// The calls of one client or node: numbering, retries, deadlines.
 ///

@@ -3,7 +3,8 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastShards
 import Testing
-@testable import HoldfastRequests
+
+@testable import HoldfastProtocol
 
 @Suite struct RetryTests {
     @Test func `every attempt is the same command, marked`() {

@@ -1,7 +1,7 @@
 import CoreMetrics
 import Testing
 
-@testable import HoldfastTelemetry
+@testable import HoldfastGateway
 
 @Suite struct ExpositionTests {
     @Test func `labels and help are escaped`() {

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE
-#include "marks.h"
+#include "execution_file.h"
 
 #include <string.h>
 #include <sys/mman.h>

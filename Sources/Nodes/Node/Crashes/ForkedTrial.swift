@@ -11,7 +11,7 @@ internal import HoldfastEngine
 ///
 /// The copy has the memory of this moment, but only the calling thread. Locks held by other threads stay locked, so a
 /// silent copy may be stuck without a fault of the work.
-enum Rehearsal {
+enum ForkedTrial {
     /// The copy's limits.
     struct Limits: Sendable {
         /// Processor time of the copy, in seconds; one piece of work takes microseconds. Beyond it, SIGXCPU ends the
@@ -42,7 +42,7 @@ enum Rehearsal {
     ) {
         let box = Body(body)
         var child: pid_t = 0
-        let pipe = holdfast_rehearse(
+        let pipe = holdfast_run_trial(
             Int32(count), limits.cpuSeconds, limits.memory,
             { context, number in Unmanaged<Body>.fromOpaque(context!).takeUnretainedValue().run(Int(number)) },
             Unmanaged.passUnretained(box).toOpaque(), &child)
@@ -56,7 +56,7 @@ enum Rehearsal {
             var status: Int32 = 0
             while waitpid(copy, &status, 0) < 0, errno == EINTR {}
             close(pipe)
-            completion(verdict(progress, of: count, isEnded: isEnded, status), 0)
+            completion(end(progress, of: count, isEnded: isEnded, status), 0)
         }
     }
 
@@ -101,7 +101,7 @@ enum Rehearsal {
 
     /// Only a trap in the code itself, or its use of the processor, during a piece of work proves that this piece is at
     /// fault.
-    private static func verdict(_ progress: Progress, of count: Int, isEnded: Bool, _ status: Int32) -> TrialEnd {
+    private static func end(_ progress: Progress, of count: Int, isEnded: Bool, _ status: Int32) -> TrialEnd {
         guard progress.done < count else { return .survived }
         let signal = status & 0x7F
         let isTrap = [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT, SIGXCPU].contains(signal)

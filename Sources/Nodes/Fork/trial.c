@@ -1,5 +1,5 @@
 #define _GNU_SOURCE
-#include "rehearsal.h"
+#include "trial.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -69,7 +69,7 @@ static uint64_t address_space(void) {
 #endif
 }
 
-int holdfast_rehearse(
+int holdfast_run_trial(
     int count, unsigned cpu_seconds, uint64_t memory, void (*body)(void *context, int number), void *context, pid_t *child) {
   int ends[2];
   if (pipe(ends) != 0) return -1;

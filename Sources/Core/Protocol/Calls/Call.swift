@@ -1,6 +1,5 @@
 internal import HoldfastEntities
 public import HoldfastPrimitives
-public import HoldfastProtocol
 
 /// One request of a caller, over all its attempts.
 ///

@@ -33,7 +33,7 @@ final class Watchdog: Sendable {
     /// How long the loop has made no progress, in nanoseconds.
     private let stillness = Atomic<UInt64>(0)
     private let isStopped = Atomic<Bool>(false)
-    private let mark: Mutex<DecisionMarkAddress?>
+    private let recorder: Mutex<ExecutionFileAddress?>
     private let logger: Logger
 
     private static let stepMilliseconds: UInt32 = 250
@@ -43,13 +43,13 @@ final class Watchdog: Sendable {
     init(limits: Limits, logger: Logger) {
         self.limits = limits
         self.logger = logger
-        mark = Mutex(nil)
+        recorder = Mutex(nil)
     }
 
     /// Call it on the loop's thread, before anything is executed.
-    func start(_ mark: DecisionMark?) {
+    func start(_ recorder: ExecutionFile?) {
         clock.store(Int(holdfast_thread_clock()), ordering: .releasing)
-        self.mark.withLock { $0 = mark.map { DecisionMarkAddress($0) } }
+        self.recorder.withLock { $0 = recorder.map { ExecutionFileAddress($0) } }
         BlockingThread.run("holdfast-watchdog") { [self] in watch() }
     }
 
@@ -74,7 +74,7 @@ final class Watchdog: Sendable {
             let passed = now &- woken
             woken = now
             let beat = beats.load(ordering: .relaxed)
-            let (step, current) = mark.withLock { $0.map { ($0.step, $0.count) } } ?? (0, 0)
+            let (step, current) = recorder.withLock { $0.map { ($0.step, $0.count) } } ?? (0, 0)
             let processor = processorTime
             guard beat == seen, passed < Self.lateNanoseconds else {
                 (seen, count, started, used, idle, isTold) = (beat, current, processor, processor, 0, false)
@@ -109,11 +109,11 @@ final class Watchdog: Sendable {
 }
 
 /// The address of a mark, which it keeps alive. The watchdog reads the page's first bytes atomically.
-struct DecisionMarkAddress: @unchecked Sendable {
-    private let mark: DecisionMark
-    init(_ mark: DecisionMark) { self.mark = mark }
-    var step: UInt8 { holdfast_mark_step(mark.address) }
-    var count: UInt64 { holdfast_mark_count(mark.address) }
+struct ExecutionFileAddress: @unchecked Sendable {
+    private let recorder: ExecutionFile
+    init(_ recorder: ExecutionFile) { self.recorder = recorder }
+    var step: UInt8 { holdfast_mark_step(recorder.address) }
+    var count: UInt64 { holdfast_mark_count(recorder.address) }
 }
 
 extension Duration {

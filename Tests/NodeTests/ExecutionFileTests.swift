@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastNode
 
-@Suite struct DecisionMarkTests {
+@Suite struct ExecutionFileTests {
     private let session = RequestID.session(SessionRequest(client: .max, opened: -5, number: 7, acknowledgedBelow: 3))
 
     private func folder() throws -> String {
@@ -15,9 +15,10 @@ import Testing
     }
 
     private func begin(
-        _ mark: DecisionMark, _ step: Execution.Step = .command, entity: [UInt8] = [65], request: RequestID? = nil
+        _ recorder: ExecutionFile, _ step: Execution.Step = .command, entity: [UInt8] = [65], request: RequestID? = nil
     ) {
-        mark.begin(step, kind: "fragile", entity: entity, name: "break", payload: Array("{}".utf8), request: request)
+        recorder.begin(
+            step, kind: "fragile", entity: entity, name: "break", payload: Array("{}".utf8), request: request)
     }
 
     @Test(arguments: [Execution.Step.command, .query, .load])
@@ -27,41 +28,41 @@ import Testing
         let folder = try folder()
         defer { try? FileManager.default.removeItem(atPath: folder) }
         for request in [session, .key(Array("order-17".utf8)), nil] {
-            let (mark, _) = try #require(DecisionMark.take(from: folder))
-            begin(mark, step, entity: Array("cup ☕️".utf8), request: request)
-            let (_, found) = try #require(DecisionMark.take(from: folder))
+            let (recorder, _) = try #require(ExecutionFile.take(from: folder))
+            begin(recorder, step, entity: Array("cup ☕️".utf8), request: request)
+            let (_, found) = try #require(ExecutionFile.take(from: folder))
             let payload = step == .load ? 0 : Execution.digest(Array("{}".utf8))
             let execution = Execution(
                 step, kind: "fragile", entity: Array("cup ☕️".utf8), name: "break", payload: payload)
             #expect(found == LastExecution(execution, request: request))
-            #expect(try #require(DecisionMark.take(from: folder)).found == found)
+            #expect(try #require(ExecutionFile.take(from: folder)).found == found)
         }
     }
 
     @Test func `what came to its end is not found, and leaves no word`() throws {
         let folder = try folder()
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let (mark, _) = try #require(DecisionMark.take(from: folder))
+        let (recorder, _) = try #require(ExecutionFile.take(from: folder))
         for id in ["jane-doe-1974", "j"] {
-            begin(mark, entity: Array(id.utf8), request: .key(Array("order of jane-doe".utf8)))
-            mark.end(wasExecuted: true)
+            begin(recorder, entity: Array(id.utf8), request: .key(Array("order of jane-doe".utf8)))
+            recorder.end(wasExecuted: true)
         }
         #expect(
-            try Data(contentsOf: URL(fileURLWithPath: folder + "/" + DecisionMark.fileName)).range(
+            try Data(contentsOf: URL(fileURLWithPath: folder + "/" + ExecutionFile.fileName)).range(
                 of: Data("jane-doe".utf8)) == nil)
-        #expect(try #require(DecisionMark.take(from: folder)).found == nil)
+        #expect(try #require(ExecutionFile.take(from: folder)).found == nil)
     }
 
     /// As btrfs does on a full disk, the system refuses a store into a page that the file does not have.
     @Test func `a file that takes no store costs neither the process nor the mark`() throws {
         let folder = try folder()
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let (mark, _) = try #require(DecisionMark.take(from: folder))
-        begin(mark, entity: Array("cup".utf8))
-        try #require(truncate(folder + "/" + DecisionMark.fileName, 0) == 0)
-        mark.end(wasExecuted: true)
-        begin(mark, entity: Array("glass".utf8))
-        #expect(try #require(DecisionMark.take(from: folder)).found?.execution.entity == Array("glass".utf8))
+        let (recorder, _) = try #require(ExecutionFile.take(from: folder))
+        begin(recorder, entity: Array("cup".utf8))
+        try #require(truncate(folder + "/" + ExecutionFile.fileName, 0) == 0)
+        recorder.end(wasExecuted: true)
+        begin(recorder, entity: Array("glass".utf8))
+        #expect(try #require(ExecutionFile.take(from: folder)).found?.execution.entity == Array("glass".utf8))
     }
 
     @Test func `a command that a process of release 0.1 was deciding is found`() throws {
@@ -71,8 +72,8 @@ import Testing
         for field in ["fragile", "cup", "break"] { bytes += [UInt8(field.utf8.count), 0] + Array(field.utf8) }
         bytes += [2, 3, 0] + Array("k-1".utf8)
         bytes += [UInt8](repeating: 0, count: 4_096 - bytes.count)
-        try Data(bytes).write(to: URL(fileURLWithPath: folder + "/" + DecisionMark.fileName))
-        let found = try #require(DecisionMark.take(from: folder)).found
+        try Data(bytes).write(to: URL(fileURLWithPath: folder + "/" + ExecutionFile.fileName))
+        let found = try #require(ExecutionFile.take(from: folder)).found
         #expect(found?.execution.entity == Array("cup".utf8) && found?.execution.name == "break")
         #expect(found?.request == .key(Array("k-1".utf8)))
     }
@@ -82,11 +83,11 @@ import Testing
         let folder = try folder()
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try Data([step] + [UInt8](repeating: 0xFF, count: 4_095)).write(
-            to: URL(fileURLWithPath: folder + "/" + DecisionMark.fileName))
-        let (mark, found) = try #require(DecisionMark.take(from: folder))
+            to: URL(fileURLWithPath: folder + "/" + ExecutionFile.fileName))
+        let (recorder, found) = try #require(ExecutionFile.take(from: folder))
         #expect(found != nil)
         let long = [UInt8](repeating: 66, count: 10_000)
-        begin(mark, entity: long, request: .key(long))
-        #expect(try #require(DecisionMark.take(from: folder)).found != nil)
+        begin(recorder, entity: long, request: .key(long))
+        #expect(try #require(ExecutionFile.take(from: folder)).found != nil)
     }
 }

@@ -1,7 +1,8 @@
 import HoldfastEngine
 import HoldfastPrimitives
 import Testing
-@testable import HoldfastRequests
+
+@testable import HoldfastProtocol
 
 @Suite struct LaneTests {
     @Test func `commands to each shard are numbered by themselves`() {

@@ -1,7 +1,7 @@
 #pragma once
 #include <stdint.h>
 
-/// A page of memory, shared with a file, that says what this process is at. `DecisionMark` describes what is in it.
+/// A page of memory, shared with a file, that says what this process is at. `ExecutionFile` describes what is in it.
 ///
 /// The system may refuse a store into it: btrfs needs new space for a page that it has written out, and somebody may have cut the file. A
 /// process ends by that, if nobody helps. So the page is then taken out of the file, and goes on in memory alone until the file can be written.

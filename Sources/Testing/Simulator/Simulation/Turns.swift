@@ -1,5 +1,6 @@
 internal import HoldfastEngine
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -61,7 +62,7 @@ extension Simulation {
         for item in outputs.localResponses { answered(item.token, item.response, by: host) }
         for run in outputs.effects { after(span(1, 80), in: host) { $0.effectEnded(host, run) } }
         for run in outputs.trials {
-            for number in 0..<run.count { engine.rehearse(number, of: run) }
+            for number in 0..<run.count { engine.dryRun(number, of: run) }
             guard poisons.isEmpty else {
                 startTrial(run, on: host)
                 continue

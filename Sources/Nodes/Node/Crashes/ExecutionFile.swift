@@ -21,8 +21,8 @@ internal import HoldfastShards
 /// two bytes of length, the request id, the payload's hash. The second half keeps what was last found, with the time in
 /// seconds in place of the count. The last quarter has digests of refused executions, each with its time.
 ///
-/// If the file cannot be written, the page is in memory alone and byte 1 is not 0 (see `marks.h`).
-final class DecisionMark: ExecutionMark {
+/// If the file cannot be written, the page is in memory alone and byte 1 is not 0 (see `execution_file.h`).
+final class ExecutionFile: ExecutionRecorder {
     static let fileName = "deciding"
     private static let size = Int(HOLDFAST_MARK_BYTES)
     private let page: UnsafeMutableRawPointer
@@ -30,7 +30,7 @@ final class DecisionMark: ExecutionMark {
 
     /// Opens the folder's mark, and reads it.
     /// - Returns: nil if it cannot be created. The node starts without it.
-    static func take(from folder: String) -> (mark: DecisionMark, found: LastExecution?)? {
+    static func take(from folder: String) -> (mark: ExecutionFile, found: LastExecution?)? {
         // A store into the page may be refused.
         holdfast_catch_traps(0)
         let path = "\(folder)/\(fileName)"
@@ -45,7 +45,7 @@ final class DecisionMark: ExecutionMark {
             close(file)
             return nil
         }
-        let mark = DecisionMark(page, file)
+        let mark = ExecutionFile(page, file)
         let found = mark.read() ?? mark.readKept(now: time(nil))
         // An earlier process may have written more than its last execution needs.
         mark.written = quarter

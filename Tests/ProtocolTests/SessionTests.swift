@@ -3,7 +3,7 @@ import HoldfastEntities
 import HoldfastPrimitives
 import Testing
 
-@testable import HoldfastRequests
+@testable import HoldfastProtocol
 
 @Suite struct SessionTests {
     @Test func `numbers count upwards, and only what everyone before has had is acknowledged`() {

@@ -2,7 +2,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/// The bytes in the pipe of `holdfast_rehearse`: one before each call and one after it.
+/// The bytes in the pipe of `holdfast_run_trial`: one before each call and one after it.
 enum { HOLDFAST_BEGUN = 'b', HOLDFAST_DONE = 'd' };
 
 /// Runs body(context, 0), body(context, 1), … body(context, count - 1) in a forked copy of this process, which then ends.
@@ -11,7 +11,7 @@ enum { HOLDFAST_BEGUN = 'b', HOLDFAST_DONE = 'd' };
 /// with the copy. Returns -1 with errno if the fork fails. The copy has one thread, no open files except the pipe and the standard
 /// streams, writes no core file, and ends with this process. SIGXCPU ends it after `cpu_seconds` of processor time, and it may use
 /// `memory` more bytes of address space than this process. The caller must wait for `child`.
-int holdfast_rehearse(
+int holdfast_run_trial(
     int count, unsigned cpu_seconds, uint64_t memory, void (*body)(void *context, int number), void *context, pid_t *child);
 
 /// The processor time of process `child` in nanoseconds; 0 if unknown.

@@ -4,63 +4,63 @@ import Testing
 
 @testable import HoldfastNode
 
-@Suite struct RehearsalTests {
-    private func rehearse(_ count: Int, _ limits: Rehearsal.Limits = .init(), _ body: @escaping (Int) -> Void) async
+@Suite struct ForkedTrialTests {
+    private func dryRun(_ count: Int, _ limits: ForkedTrial.Limits = .init(), _ body: @escaping (Int) -> Void) async
         -> TrialEnd
     {
         await withCheckedContinuation { continuation in
-            Rehearsal.run(count, limits: limits, body) { end, _ in continuation.resume(returning: end) }
+            ForkedTrial.run(count, limits: limits, body) { end, _ in continuation.resume(returning: end) }
         }
     }
 
     @Test func `what crashes the copy does not crash this process, and is known by its number`() async {
-        #expect(await rehearse(5) { number in if number == 3 { abort() } } == .ended(after: 3, isProof: true))
+        #expect(await dryRun(5) { number in if number == 3 { abort() } } == .ended(after: 3, isProof: true))
     }
 
     @Test func `what is done in the copy changes nothing here`() async {
         final class Box { var value = 0 }
         let box = Box()
-        #expect(await rehearse(300) { _ in box.value += 1 } == .survived)
+        #expect(await dryRun(300) { _ in box.value += 1 } == .survived)
         #expect(box.value == 0)
     }
 
     @Test func `a piece of work that uses its processor time up is proven to loop`() async {
-        var limits = Rehearsal.Limits()
+        var limits = ForkedTrial.Limits()
         limits.cpuSeconds = 1
         #expect(
-            await rehearse(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: true))
+            await dryRun(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: true))
     }
 
     @Test func `among many, a piece of work that takes long ends the copy soon, and proves nothing`() async {
-        let limits = Rehearsal.Limits(cpuSeconds: 60, pieceMilliseconds: 50)
+        let limits = ForkedTrial.Limits(cpuSeconds: 60, pieceMilliseconds: 50)
         #expect(
-            await rehearse(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: false))
+            await dryRun(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: false))
     }
 
     @Test func `a copy that waits without using its processor proves nothing`() async {
-        var limits = Rehearsal.Limits()
+        var limits = ForkedTrial.Limits()
         limits.silenceMilliseconds = 500
         #expect(
-            await rehearse(3, limits) { number in if number == 1 { sleep(1_000) } } == .ended(after: 1, isProof: false))
+            await dryRun(3, limits) { number in if number == 1 { sleep(1_000) } } == .ended(after: 1, isProof: false))
     }
 
     @Test(arguments: [SIGKILL, SIGTERM])
     func `a copy that somebody kills proves nothing`(signal: Int32) async {
         #expect(
-            await rehearse(3) { number in if number == 1 { kill(getpid(), signal) } }
+            await dryRun(3) { number in if number == 1 { kill(getpid(), signal) } }
                 == .ended(after: 1, isProof: false))
     }
 
     @Test(arguments: [0, 1, 3])
     func `a copy that exits proves nothing`(code: Int32) async {
-        #expect(await rehearse(3) { number in if number == 2 { _exit(code) } } == .ended(after: 2, isProof: false))
+        #expect(await dryRun(3) { number in if number == 2 { _exit(code) } } == .ended(after: 2, isProof: false))
     }
 
     @Test func `a piece of work that eats memory crashes the copy and leaves this process and its machine alone`() async
     {
-        var limits = Rehearsal.Limits()
+        var limits = ForkedTrial.Limits()
         limits.memory = 64 << 20
-        let end = await rehearse(2, limits) { number in
+        let end = await dryRun(2, limits) { number in
             var pieces: [[UInt8]] = []
             while number == 1, pieces.count < 1_024 { pieces.append([UInt8](repeating: 1, count: 16 << 20)) }
         }

@@ -1,4 +1,4 @@
-public import CoreMetrics
+package import CoreMetrics
 internal import Synchronization
 
 /// A swift-metrics backend that keeps its numbers for a scrape.
@@ -10,9 +10,9 @@ internal import Synchronization
 /// ```
 /// Instruments of one label and one set of dimensions share their number, and keep it forever: labels and dimensions
 /// must come from fixed sets. Past `instrumentsMax`, new ones are not recorded. Timers are in seconds.
-public final class TelemetryRegistry: MetricsFactory, Sendable {
+package final class TelemetryRegistry: MetricsFactory, Sendable {
     /// Limits memory if dimensions have too many values.
-    public static let instrumentsMax = 10_000
+    package static let instrumentsMax = 10_000
 
     private let state = Mutex<[String: Family]>([:])
     private let count = Atomic(0)
@@ -23,34 +23,34 @@ public final class TelemetryRegistry: MetricsFactory, Sendable {
         var instruments: [String: Instrument] = [:]
     }
 
-    public init() {}
+    package init() {}
 
-    public func makeCounter(label: String, dimensions: [(String, String)]) -> any CounterHandler {
+    package func makeCounter(label: String, dimensions: [(String, String)]) -> any CounterHandler {
         instrument(label, dimensions, .counter)
     }
 
-    public func makeFloatingPointCounter(
+    package func makeFloatingPointCounter(
         label: String, dimensions: [(String, String)]
     ) -> any FloatingPointCounterHandler { instrument(label, dimensions, .counter) }
 
-    public func makeMeter(label: String, dimensions: [(String, String)]) -> any MeterHandler {
+    package func makeMeter(label: String, dimensions: [(String, String)]) -> any MeterHandler {
         instrument(label, dimensions, .gauge)
     }
 
-    public func makeRecorder(label: String, dimensions: [(String, String)], aggregate: Bool) -> any RecorderHandler {
+    package func makeRecorder(label: String, dimensions: [(String, String)], aggregate: Bool) -> any RecorderHandler {
         instrument(label, dimensions, aggregate ? .histogram : .gauge)
     }
 
-    public func makeTimer(label: String, dimensions: [(String, String)]) -> any TimerHandler {
+    package func makeTimer(label: String, dimensions: [(String, String)]) -> any TimerHandler {
         instrument(label, dimensions, .histogram)
     }
 
     // An unused instrument keeps its number: a counter that starts again at 0 looks like a restart.
-    public func destroyCounter(_ handler: any CounterHandler) {}
-    public func destroyFloatingPointCounter(_ handler: any FloatingPointCounterHandler) {}
-    public func destroyMeter(_ handler: any MeterHandler) {}
-    public func destroyRecorder(_ handler: any RecorderHandler) {}
-    public func destroyTimer(_ handler: any TimerHandler) {}
+    package func destroyCounter(_ handler: any CounterHandler) {}
+    package func destroyFloatingPointCounter(_ handler: any FloatingPointCounterHandler) {}
+    package func destroyMeter(_ handler: any MeterHandler) {}
+    package func destroyRecorder(_ handler: any RecorderHandler) {}
+    package func destroyTimer(_ handler: any TimerHandler) {}
 
     private func instrument(_ label: String, _ dimensions: [(String, String)], _ kind: Exposition.Kind) -> Instrument {
         let name = MetricName.name(label)
@@ -69,7 +69,7 @@ public final class TelemetryRegistry: MetricsFactory, Sendable {
     }
 
     /// Writes every instrument, in the order of names and dimensions.
-    public func write(to exposition: inout Exposition) {
+    package func write(to exposition: inout Exposition) {
         for (name, family) in state.withLock({ $0 }).sorted(by: { $0.key < $1.key }) {
             exposition.family(name, family.kind, "From the application.")
             for (_, instrument) in family.instruments.sorted(by: { $0.key < $1.key }) {
@@ -168,32 +168,32 @@ private final class Instrument: CounterHandler, FloatingPointCounterHandler, Met
 /// Prometheus' text format, version 0.0.4: what a scrape gets.
 ///
 /// - SeeAlso: prometheus.io/docs/instrumenting/exposition_formats
-public struct Exposition {
-    public static let contentType = "text/plain; version=0.0.4; charset=utf-8"
+package struct Exposition {
+    package static let contentType = "text/plain; version=0.0.4; charset=utf-8"
 
-    public enum Kind: String, Sendable { case counter, gauge, histogram, untyped }
-    public typealias Labels = [(name: String, value: String)]
+    package enum Kind: String, Sendable { case counter, gauge, histogram, untyped }
+    package typealias Labels = [(name: String, value: String)]
 
-    public private(set) var text = ""
+    package private(set) var text = ""
 
-    public init() {}
+    package init() {}
 
     /// Begins a family of samples. Use each name once, as a scraper refuses duplicates.
-    public mutating func family(_ name: String, _ kind: Kind, _ help: String) {
+    package mutating func family(_ name: String, _ kind: Kind, _ help: String) {
         text += "# HELP \(name) \(Self.escaped(help, quotes: false))\n# TYPE \(name) \(kind.rawValue)\n"
     }
 
-    public mutating func sample(_ name: String, _ labels: Labels = [], _ value: some BinaryInteger) {
+    package mutating func sample(_ name: String, _ labels: Labels = [], _ value: some BinaryInteger) {
         line(name, labels, "\(value)")
     }
 
-    public mutating func sample(_ name: String, _ labels: Labels = [], _ value: Double) {
+    package mutating func sample(_ name: String, _ labels: Labels = [], _ value: Double) {
         line(name, labels, Self.number(value))
     }
 
     /// The samples of one histogram.
     /// - Parameter counts: per bucket, not cumulative; the last one has no bound.
-    public mutating func histogram(
+    package mutating func histogram(
         _ name: String, _ labels: Labels = [], bounds: [Double], counts: [UInt64], sum: Double
     ) {
         precondition(counts.count == bounds.count + 1, "\(counts.count) counts for \(bounds.count) bounds")

@@ -2,7 +2,8 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastShards
-@testable import HoldfastRequests
+
+@testable import HoldfastProtocol
 
 /// A client whose cluster is the test, which receives the requests and returns the answers.
 struct Program {
