@@ -175,7 +175,7 @@ final class Responder: Sendable {
         // A registered method that no operation uses.
         case _ where method.rawValue == "QUERY": return
         case .connect:
-            throw GatewayError(.notImplemented, "not-implemented", "CONNECT is for proxies, and this is not one")
+            throw GatewayError(.notImplemented, "not-implemented", "this server is not a proxy, so it refuses CONNECT")
         default:
             let allowed = HTTPOperation.all.allowedMethods
             throw GatewayError(
