@@ -48,32 +48,32 @@ public struct Mutation: Sendable {
         Mutation(
             "count-own-copy-early", .countOwnCopyBeforeDurable, 1, "a leader counts its own copy when it is on disk"),
         Mutation(
-            "commit-old-term", .commitOldTermByCount, 19,
+            "commit-old-term", .commitOldTermByCount, 8,
             "an earlier term's entry commits only through one of the leader's own"),
         Mutation(
-            "read-without-round", .readWithoutRound, 371, "a read waits until a quorum confirms the leader",
+            "read-without-round", .readWithoutRound, 2_125, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 307, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 2_238, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 1200,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
-        Mutation("vote-twice", .voteTwice, 232, "one vote a term", faults: [.crash, .delay]),
-        Mutation("vote-for-shorter-log", .voteForShorterLog, 33, "no vote for a log that is less up to date"),
-        Mutation("keep-divergent-tail", .keepDivergentTail, 6, "what contradicts the leader's log is cut off"),
+        Mutation("vote-twice", .voteTwice, 1_972, "one vote a term", faults: [.crash, .delay]),
+        Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
+        Mutation("keep-divergent-tail", .keepDivergentTail, 14, "what contradicts the leader's log is cut off"),
         Mutation(
-            "accept-any-previous", .acceptAnyPrevious, 81, "entries are taken only after one that is the leader's"),
-        Mutation("change-two-members", .changeTwoMembers, 42, "one member at a time"),
+            "accept-any-previous", .acceptAnyPrevious, 77, "entries are taken only after one that is the leader's"),
+        Mutation("change-two-members", .changeTwoMembers, 180, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
-            "count-removed-leader", .countRemovedLeader, 63, "a leader that removes itself does not count its own copy",
+            "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
             faults: [.leaderLeaves]),
         Mutation(
             "commit-beyond-match", .commitBeyondMatch, 1, "a follower commits only what it has as its leader has it"),
-        Mutation("count-other-terms", .countOtherTerms, 19, "only answers of the leader's own term count"),
+        Mutation("count-other-terms", .countOtherTerms, 14, "only answers of the leader's own term count"),
         Mutation(
-            "follow-older-term", .followOlderTerm, 322, "nobody follows a leader of an older term",
+            "follow-older-term", .followOlderTerm, 237, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
             "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that hears of a newer term steps down"),
@@ -81,86 +81,87 @@ public struct Mutation: Sendable {
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 291, "a checkpoint holds the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint holds the sessions and their replies",
             faults: [.crashAll]),
-        Mutation("forget-keys", .forgetKeysAtCheckpoint, 10, "a checkpoint holds the request keys and their replies"),
+        Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint holds the request keys and their replies"),
         Mutation(
-            "execute-expired-session", .executeExpiredSession, 38, "a forgotten session is never taken for a new one"),
+            "execute-expired-session", .executeExpiredSession, 5, "a forgotten session is never taken for a new one"),
         Mutation("tell-uncommitted", .tellUncommitted, 3, "nothing uncommitted is shown to anyone"),
-        Mutation("decide-retry-again", .decideRetryAgain, 3, "a retry waits for its original"),
+        Mutation("decide-retry-again", .decideRetryAgain, 4, "a retry waits for its original"),
         Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
-        Mutation("keep-lost-proposals", .keepLostProposals, 70, "what was proposed in a lost term is dropped"),
+        Mutation("keep-lost-proposals", .keepLostProposals, 95, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("take-any-place", .takeAnyPlace, 30, "a session begins only at a place that its shard has given"),
+        Mutation("take-any-place", .takeAnyPlace, 3, "a session begins only at a place that its shard has given"),
         Mutation(
-            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 2, "a checkpoint that is taken in brings its request ids"),
+            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 3, "a checkpoint that is taken in brings its request ids"),
     ]
 
     private static let engine: [Mutation] = [
         Mutation(
-            "call-it-not-committed", .calledNotCommitted, 251, "a lost proposal's outcome is unknown",
+            "call-it-not-committed", .calledNotCommitted, 1_134, "a lost proposal's outcome is unknown",
             faults: [.cutOneWay]),
         Mutation(
-            "answer-by-index", .answerByIndexAlone, 43, "a caller is answered from its own entry, by index and term"),
+            "answer-by-index", .answerByIndexAlone, 75, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 619, "the number of a passed-on request is never used again",
+            "reuse-forward-numbers", .reuseForwardNumbers, 2_934,
+            "the number of a passed-on request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
-        Mutation("ignore-dialers", .ignoreDialers, 99, "a node that knows nobody answers those that dial it"),
+        Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
         Mutation(
-            "compare-start-counts", .compareStartCounts, 3,
+            "compare-start-counts", .compareStartCounts, 953,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
-            "forget-peers", .forgetPeers, 2876, "a node that restarts still knows which processes it has met",
+            "forget-peers", .forgetPeers, 492, "a node that restarts still knows which processes it has met",
             faults: [.oldImage, .oldImage]),
         Mutation(
-            "follow-old-directory", .followOldDirectory, 31, "a node acts on no older directory than it had",
+            "follow-old-directory", .followOldDirectory, 36, "a node acts on no older directory than it had",
             faults: [.move, .crash]),
         Mutation(
-            "give-up-while-member", .giveUpWhileMember, 22,
+            "give-up-while-member", .giveUpWhileMember, 8,
             "a replica is given up only when its group went on without it"),
         Mutation(
-            "born-again", .bornAgain, 63, "a replica that was given up is not born again with its first members",
+            "born-again", .bornAgain, 104, "a replica that was given up is not born again with its first members",
             faults: [.move, .move]),
         Mutation(
-            "forget-promise", .forgetPromise, 63,
+            "forget-promise", .forgetPromise, 104,
             "a replica that comes back votes for no log without what its predecessor acknowledged",
             faults: [.move, .move]),
         Mutation(
-            "forget-tombstone", .forgetTombstone, 63, "what a given-up replica voted is remembered",
+            "forget-tombstone", .forgetTombstone, 104, "what a given-up replica voted is remembered",
             faults: [.move, .move]),
         Mutation("ignore-full-disk", .ignoreFullDisk, 7, "a full disk takes no new command", faults: [.fullDisks]),
         Mutation(
             "obey-unsafe-orders", .obeyUnsafeOrders, 1,
             "members change only while enough others are alive and caught up"),
         Mutation(
-            "keep-forwarded", .keepForwarded, 6,
+            "keep-forwarded", .keepForwarded, 2,
             "a request in a silent node's hands follows its shard to the next owner"),
         Mutation(
-            "trust-after-reroute", .trustAfterReroute, 2619,
+            "trust-after-reroute", .trustAfterReroute, 4_534,
             "nothing is said not to have happened while another node has a copy of it", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
-        Mutation("drop-truncation", .dropTruncation, 6, "a cut log is cut on disk as well"),
+        Mutation("drop-truncation", .dropTruncation, 14, "a cut log is cut on disk as well"),
     ]
 
     private static let executions: [Mutation] = [
         Mutation(
-            "ignore-suspects", .ignoreSuspects, 10, "what a process may have crashed of is tried before it is executed",
+            "ignore-suspects", .ignoreSuspects, 3, "what a process may have crashed of is tried before it is executed",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 198, "a copy that somebody killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 13, "a copy that somebody killed proves nothing",
             faults: [.poison]),
     ]
 
     private static let work: [Mutation] = [
         Mutation(
-            "forget-work", .forgetWork, 28, "a checkpoint holds messages, timers and effects that are not done",
+            "forget-work", .forgetWork, 4, "a checkpoint holds messages, timers and effects that are not done",
             faults: [.crashAll],
             load: .purses),
         Mutation(
-            "forget-lanes", .forgetLanes, 106, "a checkpoint holds what was taken of other shards", faults: [.crashAll],
+            "forget-lanes", .forgetLanes, 330, "a checkpoint holds what was taken of other shards", faults: [.crashAll],
             load: .purses),
-        Mutation("send-unnumbered", .sendUnnumbered, 10, "a message has one number in all attempts", load: .purses),
+        Mutation("send-unnumbered", .sendUnnumbered, 3, "a message has one number in all attempts", load: .purses),
         Mutation(
             "follow-up-apart", .followUpApart, 1, "what follows on an answer completes the message in the same entry",
             load: .purses),
@@ -168,33 +169,33 @@ public struct Mutation: Sendable {
             "acknowledge-early", .acknowledgeEarly, 15,
             "a receiver forgets what it said only once its sender has completed it", load: .purses),
         Mutation(
-            "send-all-at-once", .sendAllAtOnce, 67, "messages of one entity to another arrive in order",
+            "send-all-at-once", .sendAllAtOnce, 5, "messages of one entity to another arrive in order",
             load: .purses),
         Mutation(
-            "use-foreign-state", .useForeignState, 7, "a state that other code has made is not used", load: .purses),
+            "use-foreign-state", .useForeignState, 11, "a state that other code has made is not used", load: .purses),
         Mutation(
             "serve-any-version", .serveAnyVersion, 5, "one version of a kind's code serves a shard at a time",
             load: .purses),
         Mutation(
-            "trust-states", .trustStates, 31, "replicas that come to different states are found and repaired",
+            "trust-states", .trustStates, 2, "replicas that come to different states are found and repaired",
             faults: [.wrongState],
             load: .purses),
         Mutation(
-            "decide-behind-activation", .decideBehindActivation, 33,
+            "decide-behind-activation", .decideBehindActivation, 56,
             "older code decides nothing behind the entry that activates newer", faults: [.earlyActivation],
             load: .purses),
     ]
 
     private static let journal: [Mutation] = [
-        Mutation("report-before-flush", .reportBeforeFlush, 1, "a batch is reported when it is flushed"),
+        Mutation("report-before-flush", .reportBeforeFlush, 3, "a batch is reported when it is flushed"),
         Mutation(
-            "keep-torn-batch", .keepTornBatch, 99, "a batch is there as a whole or not at all",
+            "keep-torn-batch", .keepTornBatch, 1_681, "a batch is there as a whole or not at all",
             faults: [.crashAll, .slowDisk]),
         Mutation(
-            "go-on-after-write-error", .goOnAfterWriteError, 64, "after an error of write or flush the process ends",
+            "go-on-after-write-error", .goOnAfterWriteError, 82, "after an error of write or flush the process ends",
             faults: [.writeError, .crashAll]),
-        Mutation("skip-checksums", .skipChecksums, 92, "what is read is verified", faults: [.flippedBit]),
+        Mutation("skip-checksums", .skipChecksums, 22, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 3, "an old copy of a journal is turned away", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is turned away", faults: [.oldImage]),
     ]
 }
