@@ -51,7 +51,7 @@ public struct Mutation: Sendable {
             "commit-old-term", .commitOldTermByCount, 8,
             "an earlier term's entry commits only through one of the leader's own"),
         Mutation(
-            "read-without-round", .readWithoutRound, 2_125, "a read waits until a quorum confirms the leader",
+            "read-without-round", .readWithoutRound, 2_292, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
             "read-by-old-round", .readByOldRound, 2_238, "only answers to a round begun after the read count for it",
