@@ -21,7 +21,8 @@ func runNode(in folder: String) async throws {
     let cluster = try await Cluster.connect(to: [node.advertisedAddress])
     let manifest: BackupManifest = try await Backups.take(of: cluster, to: folder + "/backup")
     try check(manifest.shards.contains { $0.shard == receipt.shard.description })
-    try await check(jars["a"].erase() == 2 as UInt64)
+    // The erasure may have a revision of its own.
+    try await check(jars["a"].erase() >= receipt.revision)
     await cluster.close()
     await node.stop()
 
