@@ -2,6 +2,7 @@ import Foundation
 import Holdfast
 import HoldfastCLI
 import HoldfastJSON
+import HoldfastProcesses
 import HoldfastTesting
 import Synchronization
 import Testing

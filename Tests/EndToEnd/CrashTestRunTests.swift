@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastCLI
 import HoldfastJSON
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {

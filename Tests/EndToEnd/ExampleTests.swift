@@ -1,6 +1,7 @@
 import Foundation
 import Holdfast
 import HoldfastCLI
+import HoldfastProcesses
 import HoldfastTesting
 import Testing
 

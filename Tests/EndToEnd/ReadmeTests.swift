@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastCLI
+import HoldfastProcesses
 import Testing
 
 extension EndToEnd {

@@ -5,6 +5,8 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProcesses
+import HoldfastProtocol
 import Testing
 
 extension EndToEnd {

@@ -62,7 +62,7 @@ import Testing
     @Test func `a kind that the program is about to register is asked for again, another one is unknown`() throws {
         let node = try LoneNode()
         node.turn { $0.register(KindRuntime(Note.self)) }
-        let cases: [(String, RequestFailure.CommandResult, Failure.Code)] = [
+        let cases: [(String, RequestFailure.Outcome, Failure.Code)] = [
             ("note", .notCommitted, .unavailable), ("nothing", .invalid, .unknownKind),
         ]
         for (kind, outcome, code) in cases {

@@ -1,5 +1,6 @@
 import HoldfastDirectory
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 import NIOCore

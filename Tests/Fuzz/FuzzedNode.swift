@@ -1,6 +1,7 @@
 import HoldfastDirectory
 import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 

@@ -1,5 +1,6 @@
 import HoldfastEngine
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 

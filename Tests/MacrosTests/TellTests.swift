@@ -1,6 +1,6 @@
-import HoldfastEntities
-import HoldfastMacros
-import HoldfastTesting
+public import HoldfastEntities
+public import HoldfastMacros
+internal import HoldfastTesting
 import Testing
 
 public enum Venue {

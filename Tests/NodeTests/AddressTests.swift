@@ -4,6 +4,7 @@ import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
+import HoldfastProtocol
 import HoldfastTransport
 import Testing
 

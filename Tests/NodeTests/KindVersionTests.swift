@@ -5,6 +5,7 @@ import HoldfastEntities
 import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastProtocol
 import Testing
 
 /// An unfinished rollout: two nodes run the first version of a kind's code, one runs the second.

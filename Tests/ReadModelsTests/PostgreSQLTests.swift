@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastProtocol
 import Synchronization
 import Testing
 
