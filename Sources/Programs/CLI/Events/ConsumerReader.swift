@@ -110,13 +110,6 @@ final class ConsumerProgress: Sendable {
 
 /// The program that reads standard output through a pipe, or through a socket, as Node.js starts programs.
 enum OutputReader {
-    enum State {
-        /// It has read everything that was written.
-        case hasTaken
-        case isBusy
-        /// It has ended or closed its input.
-        case isGone
-    }
 
     private static let type: mode_t = {
         var status = stat()
@@ -125,35 +118,39 @@ enum OutputReader {
 
     static var isProgram: Bool { type == S_IFIFO || type == S_IFSOCK }
 
-    static var state: State {
+    /// Whether the program has ended or closed its input.
+    static var isGone: Bool {
         var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
-        if poll(&output, 1, 0) > 0 { return .isGone }
+        return poll(&output, 1, 0) > 0
+    }
+
+    /// Whether the program has read everything that was written, even if it has ended since.
+    private static var hasTaken: Bool {
         #if os(Linux)
             var unread: Int32 = 0
             let question = type == S_IFIFO ? FIONREAD : TIOCOUTQ
-            return ioctl(STDOUT_FILENO, UInt(question), &unread) == 0 && unread > 0 ? .isBusy : .hasTaken
+            guard ioctl(STDOUT_FILENO, UInt(question), &unread) == 0 else { return !isGone }
+            // A pipe keeps unread bytes when its reader ends; a socket drops them.
+            return unread == 0 && (type == S_IFIFO || !isGone)
         #else
             // Only Linux reports unread bytes at the writing end.
-            return .hasTaken
+            return !isGone
         #endif
     }
 
-    /// Waits until the program has read everything that was written, or `isWanted` returns false.
-    static func wait(while isWanted: () -> Bool) async -> State {
+    /// Waits until the program has read everything. False if it ends before that, or `isWanted` returns false.
+    static func waitUntilTaken(while isWanted: () -> Bool) async -> Bool {
         let begun = ContinuousClock.now
         // A fast program reads again sooner than a sleep would end.
         for _ in 0..<200 {
-            let state = state
-            guard state == .isBusy else { return state }
+            if hasTaken { return true }
             sched_yield()
         }
-        while isWanted() {
-            let state = state
-            guard state == .isBusy else { return state }
+        while isWanted(), !hasTaken, !isGone {
             let pause = min(max((ContinuousClock.now - begun) / 16, .microseconds(100)), .milliseconds(50))
             try? await Task.sleep(for: pause)
         }
-        return .isBusy
+        return hasTaken
     }
 
     /// Flushes standard output to disk if it is a file.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
@@ -199,7 +200,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
         try await poll(every: .milliseconds(50)) {
             // The command is ending and gives up the name.
             guard shown.isOpen else { return false }
-            if exec == nil, OutputReader.isProgram, OutputReader.state == .isGone { await leave(progress) }
+            if exec == nil, OutputReader.isProgram, OutputReader.isGone { await leave(progress) }
             // Must succeed before the worker gets more events.
             if exec != nil { try await progress.acknowledge() }
             guard let batch = try await reader.next() else { return false }
@@ -213,7 +214,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
                     pause = Self.pauses.lowerBound
                 } else if exec == nil, OutputReader.isProgram {
                     guard try await pipe.write(batch, output.lines(batch, kind: kind), &reader, shown) else {
-                        if OutputReader.state == .isGone { await leave(progress) }
+                        if pipe.isBroken || OutputReader.isGone { await leave(progress) }
                         return true
                     }
                     return batch.hasMore
@@ -270,6 +271,8 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
 private struct PipedEvents {
     /// The shard of the last event that the reader has taken, and the place before that event.
     private var open: (shard: Int, place: LogPlace?)?
+    /// A write has failed, as the reader has ended.
+    private(set) var isBroken = false
 
     /// - Returns: false if it stopped before the end of the batch.
     mutating func write(_ batch: FeedBatch, _ lines: [String], _ reader: inout ConsumerReader, _ shown: OutputPosition)
@@ -277,11 +280,9 @@ private struct PipedEvents {
     {
         let positions = BatchPositions(batch)
         for (offset, line) in lines.enumerated() {
-            let isWritten = await shown.advance {
-                StandardOutput.line(line)
-                StandardOutput.flush()
-            }
-            guard isWritten, await OutputReader.wait(while: { shown.isOpen }) == .hasTaken else { return false }
+            // Not through `StandardOutput`, which would end the process before the last acknowledgement.
+            let isOpen = await shown.advance { isBroken = !writeAll(Array((line + "\n").utf8), to: STDOUT_FILENO) }
+            guard isOpen, !isBroken, await OutputReader.waitUntilTaken(while: { shown.isOpen }) else { return false }
             let (before, shard) = (positions.position(behind: offset), batch.events[offset].shard)
             open = (shard, before.places[shard])
             reader.pass(positions.position(behind: offset + 1))
