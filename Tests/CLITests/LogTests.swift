@@ -52,7 +52,7 @@ import Testing
         log.flush()
     }
 
-    @Test func `a reader that stands still holds up nobody, and is told how many lines were lost`() throws {
+    @Test func `a reader that stands still holds up nobody, and learns how many lines were lost`() throws {
         let (reader, writer) = try pipe()
         let log = LogOutput(writer, bytesMax: 100_000)
         let line = String(repeating: "x", count: 999)

@@ -78,7 +78,7 @@ extension EndToEnd {
                     _ = try await stage.run(
                         ["counter", "increment", Self.name, "--by", "5", "--request-id", "\(Self.key)-\(number)"],
                         at: node)
-                    for other in 0..<12 { _ = try await stage.increment("other\(other)", by: 1, at: node) }
+                    try await stage.incrementEach("other", 0..<12, at: node)
                 }
                 let (backup, list) = (stage.folder + "/backup", stage.folder + "/erasures.json")
                 #expect(try await stage.run(["cluster", "backup", "--to", backup], at: node).exit == .code(0))

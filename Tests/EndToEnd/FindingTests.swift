@@ -55,10 +55,10 @@ extension EndToEnd {
         {
             try await Stage.run { stage in
                 var node = try await stage.startOne()
-                for number in 1...5 { _ = try await stage.increment("c\(number)", by: 1, at: node) }
+                try await stage.incrementEach("c", 1...5, at: node)
                 let arguments = ["--consumer", "mailer", "--exec", "cat"]
                 #expect(try await follow(arguments, until: 5, at: node, stage).count == 5)
-                for number in 6...8 { _ = try await stage.increment("c\(number)", by: 1, at: node) }
+                try await stage.incrementEach("c", 6...8, at: node)
                 node.kill()
                 _ = await node.waitForExit()
                 node = try await stage.restart(node)
@@ -109,7 +109,7 @@ extension EndToEnd {
         {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
-                for number in 1...30 { _ = try await stage.increment("c\(number)", by: 1, at: node) }
+                try await stage.incrementEach("c", 1...30, at: node)
                 let worker = try writeWorker(stage)
                 let follow =
                     "'\(Stage.executable)' events follow counter --json --consumer mailer --connect \(node.address)"
@@ -153,7 +153,7 @@ extension EndToEnd {
                 func ids(_ process: ChildProcess) throws -> [String] {
                     try lines(process.output).map { try JSONValue.parse($0)["id"]?.string ?? "?" }
                 }
-                for number in 1...20 { _ = try await stage.increment("c\(number)", by: 1, at: node) }
+                try await stage.incrementEach("c", 1...20, at: node)
                 let first = try start(1)
                 for _ in 0..<600 where lines(first.output).count < 20 { try await Task.sleep(for: .milliseconds(50)) }
                 #expect(Set(try ids(first)).count == 20)

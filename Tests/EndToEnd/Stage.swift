@@ -1,4 +1,6 @@
 import Foundation
+import Holdfast
+import HoldfastOperations
 import HoldfastProcesses
 import Testing
 
@@ -149,6 +151,18 @@ final class Stage {
     {
         let request = requestID.map { ["--request-id", $0] } ?? []
         return try await run(["counter", "increment", id, "--by", "\(amount)"] + request, at: node)
+    }
+
+    /// Adds 1 to the counters `prefix` + number, without starting a process for each.
+    func incrementEach(_ prefix: String, _ numbers: some Sequence<Int>, at node: ChildNode) async throws {
+        let cluster = try await Cluster.connect(to: [node.address])
+        try await cluster.closing { cluster in
+            let counters = try await cluster.entities(Counter.self)
+            for number in numbers {
+                _ = try await counters["\(prefix)\(number)"].send(
+                    Counter.Increment(by: 1), requestID: UUID().uuidString)
+            }
+        }
     }
 
     func get(_ id: String, at node: ChildNode) async throws -> Result {

@@ -1,8 +1,9 @@
-internal import Foundation
-internal import HoldfastJSON
+import Foundation
+internal import HoldfastEngine
+import HoldfastJSON
 package import HoldfastJournal
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
+import HoldfastPrimitives
+import HoldfastProtocol
 package import HoldfastShards
 
 /// The input of a restore, export or check: a journal's file, or the folder of a cluster's backup.
@@ -136,7 +137,6 @@ public struct BackupManifest: Codable, Hashable, Sendable {
         case heldMilliseconds = "held_milliseconds"
         case fileBytes = "file_bytes"
     }
-
 }
 
 extension BackupManifest {

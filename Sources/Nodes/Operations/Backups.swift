@@ -1,10 +1,10 @@
-internal import Foundation
+import Foundation
 public import HoldfastEntities
-internal import HoldfastJournal
+import HoldfastJournal
 public import HoldfastNode
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
-internal import HoldfastShards
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
 
 /// Backups of running clusters, and new clusters made from them: what `holdfast cluster backup`, `journal verify`,
 /// `journal restore`, `export` and `import` do, for programs.

@@ -1,12 +1,12 @@
-internal import HoldfastDirectory
-package import HoldfastEngine
+import HoldfastDirectory
+import HoldfastEngine
 package import HoldfastEntities
-internal import HoldfastJournal
+import HoldfastJournal
 package import HoldfastNode
 package import HoldfastPrimitives
 package import HoldfastProtocol
-internal import HoldfastRaft
-internal import HoldfastShards
+import HoldfastRaft
+import HoldfastShards
 
 /// The state of every shard of a cluster at one moment.
 ///

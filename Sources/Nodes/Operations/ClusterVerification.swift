@@ -1,8 +1,9 @@
-internal import HoldfastDirectory
-internal import HoldfastEntities
+import HoldfastDirectory
+internal import HoldfastEngine
+import HoldfastEntities
 package import HoldfastNode
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
+import HoldfastPrimitives
+import HoldfastProtocol
 
 /// Compares the replicas of every shard: each node reads its own journal and reports checksums.
 ///

@@ -1,5 +1,5 @@
-internal import Foundation
-internal import HoldfastProcesses
+import Foundation
+package import HoldfastProcesses
 
 /// Writes files that are durable when the call returns.
 package enum DurableFile {

@@ -1,11 +1,12 @@
-internal import Foundation
-internal import HoldfastDirectory
-internal import HoldfastJSON
+import Foundation
+import HoldfastDirectory
+internal import HoldfastEngine
+import HoldfastJSON
 package import HoldfastJournal
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
-internal import HoldfastRaft
-internal import HoldfastShards
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
 
 /// Exports a journal or a backup as lines of JSON.
 package enum Exporter {

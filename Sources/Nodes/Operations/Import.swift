@@ -1,13 +1,13 @@
-internal import Foundation
-internal import HoldfastDirectory
-internal import HoldfastEngine
-internal import HoldfastJSON
-internal import HoldfastJournal
-internal import HoldfastPrimitives
-internal import HoldfastProcesses
-internal import HoldfastProtocol
-internal import HoldfastRaft
-internal import HoldfastShards
+import Foundation
+import HoldfastDirectory
+import HoldfastEngine
+import HoldfastJSON
+import HoldfastJournal
+import HoldfastPrimitives
+import HoldfastProcesses
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
 
 /// Writes a new journal from the lines of an export, and checks each line.
 package struct Importer {
@@ -117,7 +117,7 @@ package struct Importer {
             try file.write(batch)
         }
         while let more = try lines.next() {
-            guard more.isEmpty else { throw invalid(lines, "there is text after the end marker") }
+            guard more.isEmpty else { throw invalid(lines, "there is text after the last line") }
         }
     }
 }

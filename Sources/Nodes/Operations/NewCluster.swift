@@ -1,12 +1,12 @@
-internal import Foundation
-internal import HoldfastDirectory
-internal import HoldfastEngine
-internal import HoldfastJSON
-internal import HoldfastJournal
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
-internal import HoldfastRaft
-internal import HoldfastShards
+import Foundation
+import HoldfastDirectory
+import HoldfastEngine
+import HoldfastJSON
+package import HoldfastJournal
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
 
 /// Creates the result of a restore or import: the journal of a cluster of one node, which others can join.
 enum NewCluster {

@@ -1,11 +1,12 @@
-internal import Foundation
+import Foundation
 package import HoldfastDirectory
+internal import HoldfastEngine
 public import HoldfastEntities
-internal import HoldfastJournal
+import HoldfastJournal
 public import HoldfastNode
 package import HoldfastPrimitives
 package import HoldfastProtocol
-internal import Logging
+import Logging
 
 /// Replaces a node whose folder is damaged or an old copy; `holdfast node repair` for programs.
 ///

@@ -1,10 +1,10 @@
-internal import HoldfastDirectory
+import HoldfastDirectory
 package import HoldfastEntities
-internal import HoldfastJSON
+import HoldfastJSON
 package import HoldfastJournal
 package import HoldfastNode
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
+import HoldfastPrimitives
+import HoldfastProtocol
 
 /// Why an operation failed.
 ///

@@ -1,13 +1,13 @@
-internal import Foundation
-internal import HoldfastDirectory
-internal import HoldfastEngine
-internal import HoldfastJSON
+import Foundation
+import HoldfastDirectory
+import HoldfastEngine
+import HoldfastJSON
 package import HoldfastJournal
 package import HoldfastNode
 package import HoldfastPrimitives
-internal import HoldfastProtocol
-internal import HoldfastRaft
-internal import HoldfastShards
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
 
 /// Writes a new journal from another one: the same shards, entries, indexes, terms and times, with a single member.
 ///

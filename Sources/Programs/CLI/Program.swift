@@ -3,7 +3,7 @@ import Foundation
 import HoldfastCrashTesting
 package import HoldfastEntities
 package import HoldfastNode
-internal import HoldfastOperations
+import HoldfastOperations
 package import ServiceLifecycle
 
 /// A program with Holdfast's commands: `holdfast` itself, or an application's own.

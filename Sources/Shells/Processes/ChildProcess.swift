@@ -257,7 +257,8 @@ enum Spawn {
 
         let argumentPointers = arguments.map { strdup($0) } + [nil]
         let environment = ProcessInfo.processInfo.environment.merging(variables) { $1 }
-        let environmentPointers = environment.map { "\($0.key)=\($0.value)" }.sorted().map { strdup($0) } + [nil]
+        let assignments = environment.map { "\($0.key)=\($0.value)" }.sorted()
+        let environmentPointers = assignments.map { strdup($0) } + [nil]
         defer { for pointer in argumentPointers + environmentPointers { free(pointer) } }
         var pid: pid_t = 0
         var result = ETXTBSY

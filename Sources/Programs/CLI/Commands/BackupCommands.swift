@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastJournal

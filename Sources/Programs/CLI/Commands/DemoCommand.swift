@@ -3,9 +3,9 @@ import Foundation
 import HoldfastDirectory
 package import HoldfastEntities
 package import HoldfastNode
-internal import HoldfastOperations
+import HoldfastOperations
 import HoldfastPrimitives
-package import HoldfastProcesses
+import HoldfastProcesses
 import HoldfastProtocol
 import Logging
 
@@ -213,7 +213,6 @@ package actor DemoNodes {
         }
         for node in nodes { try await node.waitUntilReady() }
     }
-
 }
 
 /// The node that owns an entity's shard.

@@ -210,7 +210,7 @@ private actor DevNodes {
     /// Waits until the cluster survives the loss of any node, if it has more than two.
     ///
     /// Limited in time, as shards of kinds that the program no longer has may never settle.
-    private func waitUntilSettled() async throws {
+    private nonisolated func waitUntilSettled() async throws {
         let cluster = try await Cluster.connect(to: launches.map(\.address), timeout: Self.timeLimit, logger: .silent)
         try await cluster.closing { cluster in
             try await cluster.waitFor(members: launches.count, timeout: Self.timeLimit)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastJournal
@@ -373,5 +374,4 @@ extension ClusterVerification.Report {
             "sound: \(shards.count) groups, \(entries) entries\(states > 0 ? ", \(states) states" : ""), equal "
                 + "on all nodes that were asked")
     }
-
 }

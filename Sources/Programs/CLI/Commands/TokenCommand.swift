@@ -142,7 +142,6 @@ struct TokenRevoke: ParsableCommand {
         }
         options.output.show(["revoked": name], text: "\(name) is revoked")
     }
-
 }
 
 /// A file with access tokens.

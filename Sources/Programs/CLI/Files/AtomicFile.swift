@@ -67,7 +67,6 @@ package enum AtomicFile {
             if isOld || Drafts.isName(entry, prefix: name + ".", purpose: purpose) { unlink(folder + "/" + entry) }
         }
     }
-
 }
 
 /// The properties that a replacement keeps.

@@ -80,7 +80,6 @@ struct PastMoment: Hashable {
     private static func digits(_ text: Substring) -> Int64? {
         text.utf8.allSatisfy { (0x30...0x39).contains($0) } ? Int64(text) : nil
     }
-
 }
 
 extension [String: String] {

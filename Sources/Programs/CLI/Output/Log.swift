@@ -126,5 +126,4 @@ final class LogOutput: @unchecked Sendable {
             _ = writeAll(bytes, to: file)
         }
     }
-
 }

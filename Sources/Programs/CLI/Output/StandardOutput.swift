@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import HoldfastJSON
 import HoldfastOperations
+import HoldfastProcesses
 import Synchronization
 
 package struct OutputOptions: ParsableArguments {
