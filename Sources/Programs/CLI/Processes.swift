@@ -1,2 +1,0 @@
-/// Tests need this module to start processes.
-@_exported public import HoldfastProcesses
