@@ -117,7 +117,7 @@ package struct Importer {
             try file.write(batch)
         }
         while let more = try lines.next() {
-            guard more.isEmpty else { throw invalid(lines, "there is text after the end marker") }
+            guard more.isEmpty else { throw invalid(lines, "there is text after the last line") }
         }
     }
 }
