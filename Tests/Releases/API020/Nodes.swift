@@ -10,7 +10,7 @@ import Tracing
 
 func runNode(in folder: String) async throws {
     let node = try await startNode(in: folder + "/node")
-    let jars = try await node.entities(Jar.self, shards: 1)
+    let jars = try await node.entities(Jar.self)
     try await check(jars["a"].add(coins: 2) == 2)
     let receipt: Receipt<Int64> = try await jars["a"].send(Jar.Add(coins: 3), requestID: "once", ifRevision: 1)
     try await check(jars["a"].contains(coins: 5))
@@ -38,6 +38,8 @@ private func startNode(in folder: String) async throws -> Node {
     configuration.listenAddress = "127.0.0.1:0"
     configuration.logger.logLevel = .error
     let node = try await Node.start(configuration, kinds: [Jar.self])
+    try await node.waitUntilReady()
+    _ = try await node.entities(Jar.self, shards: 1)
     try await node.waitUntilServing()
     try check(node.isAlive)
     return node
