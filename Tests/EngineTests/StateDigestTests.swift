@@ -40,3 +40,15 @@ import Testing
         #expect(StateDigests.compare([other, third]).differing == [Array("b".utf8), Array("d".utf8)])
     }
 }
+
+extension StateDigestTests {
+    @Test func `two replicas are compared although the first has a state of another version`() {
+        let pages = [(1, 7), (2, 8), (2, 9)].map { (version: UInt32, digest: UInt64) in
+            StateDigests(
+                index: .zero,
+                states: [StateDigests.Digest(entity: [97], revision: 1, version: version, digest: digest)], isLast: true
+            )
+        }
+        #expect(StateDigests.compare(pages).differing == [[97]])
+    }
+}

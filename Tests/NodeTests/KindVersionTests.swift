@@ -148,7 +148,7 @@ struct KindVersionTests {
     }
 
     @Test
-    func `an entity of which replicas come to different states is in quarantine until they agree and it is made again`()
+    func `an entity of which replicas come to different states is in quarantine until they agree and it is rebuilt`()
         async throws
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -165,7 +165,7 @@ extension Engine {
     public var obstacles: [String] {
         if isStopping { return ["the node is shutting down"] }
         var obstacles: [String] = []
-        if !isReady { obstacles.append("the node has not found its place in the cluster yet") }
+        if !isReady { obstacles.append("the node has not joined its cluster yet") }
         if disk.isFull { obstacles.append("the disk has less free space than its reserve") }
         if disk.isStuck { obstacles.append("disk writes are stalled") }
         let ownerless = replicas.count {

@@ -286,7 +286,7 @@ extension Engine {
     private func dropLeadership(_ replica: Replica) {
         replica.servingTerm = nil
         tally.leadershipsLost += 1
-        notice("leads the shard no more", group: replica.group, term: replica.raft.term, isMinor: true)
+        notice("no longer leads the shard", group: replica.group, term: replica.raft.term, isMinor: true)
         replica.shard?.lostLeadership()
         replica.comparison = Comparison()
         replica.directory?.lostLeadership()

@@ -51,14 +51,13 @@ package struct ErrorCode: Sendable {
         ErrorCode("dev", nil, [69], "`dev` could not build the program or start a node."),
         ErrorCode("disk-full", 503, [69], "The owner's disk is full: free space."),
         ErrorCode("erased", 410, [65], "The entity has been erased since."),
-        ErrorCode("events-trimmed", 409, [65], "The state cannot be made again: its first events are no longer kept."),
+        ErrorCode("events-trimmed", 409, [65], "The state cannot be rebuilt: its first events are no longer kept."),
         ErrorCode("expectation-failed", 417, [], "The request expects something other than `100-continue`."),
         ErrorCode(
             "failed", nil, [69, 74],
             "An error that has no code of its own; for a journal, a failed write: restart the node."),
         ErrorCode("fatal", 500, [65], "The entity's code ends the process when it decides this command: fix the code."),
         ErrorCode("fault", nil, [74], "What a node holds contradicts itself or the others: run `node repair`."),
-        ErrorCode("folder-in-use", nil, [64], "The folder exists already: name a new one."),
         ErrorCode("forbidden", 403, [], "The token does not allow this."),
         ErrorCode("foreign-host", 421, [], "Without tokens, HTTP answers only under the name of this machine."),
         ErrorCode(

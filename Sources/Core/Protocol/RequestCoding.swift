@@ -268,3 +268,8 @@ extension Request {
         }
     }
 }
+
+extension Request {
+    @available(*, deprecated, message: "Every supported version of the protocol can express every request.")
+    public func spoken(in version: UInt16) -> Request? { version < FormatVersion.oldest ? nil : self }
+}

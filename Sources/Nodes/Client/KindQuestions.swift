@@ -29,7 +29,7 @@ package struct KindQuestions: Sendable {
             if case .failed(let failure) = await ask(.shard(question)) { throw failure.failure }
             // Another node knows the kind, so this one will in a moment.
             do { try await Task.sleep(for: .milliseconds(10)) } catch {
-                throw Failure(.unavailable, "nobody waits for the answer any more")
+                throw Failure(.unavailable, "the task was cancelled")
             }
         }
     }

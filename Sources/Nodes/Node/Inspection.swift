@@ -161,7 +161,7 @@ extension ClusterAccess {
             try await remake(
                 [id.bytes], in: ShardID(kind: kind, number: id.shard(of: questions.shards)), status, &found, timeout)
             guard found.entities > 0 || !found.pending.isEmpty else {
-                throw Failure(.notFound, "nothing is known of “\(entity)”: there is nothing to make again")
+                throw Failure(.notFound, "nothing is known of “\(entity)”: there is nothing to rebuild")
             }
         } else {
             for number in 0..<questions.shards { try await rebuildAll(in: number, questions, status, &found, timeout) }
@@ -169,7 +169,7 @@ extension ClusterAccess {
         if found.nodes.isEmpty, let first = found.pending.min(by: { $0.key < $1.key }) {
             throw Failure(
                 first.value.contains(Self.trimmed) ? .eventsTrimmed : .unavailable,
-                "nothing was made again: node \(first.key) \(first.value)")
+                "nothing was rebuilt: node \(first.key) \(first.value)")
         }
         return found
     }
@@ -195,7 +195,7 @@ extension ClusterAccess {
         _ timeout: Duration
     ) async throws(Failure) {
         guard let state = status.shards.first(where: { $0.shard == "\(shard)" }) else {
-            throw Failure(.unavailable, "nobody says where \(shard) is")
+            throw Failure(.unavailable, "the cluster's status does not list \(shard)")
         }
         let silent = Set(status.members.filter { !$0.isReachable }.map(\.node))
         var most = 0

@@ -111,7 +111,7 @@ extension RequestFailure {
 
     static let joining = RequestFailure(
         .notCommitted, .unavailable,
-        "the node has not found its place in the cluster yet; nothing happened. Ask another node.",
+        "the node has not joined its cluster yet; nothing happened. Ask another node.",
         retryAfterMilliseconds: 50)
 
     static let lostForwarded = RequestFailure(

@@ -114,7 +114,7 @@ extension Engine {
                 return respond(to: pending.origin, .failed(.moving))
             }
             replica.shard!.proposed(record, at: index, term: term)
-            notice("forgets an entity", group: replica.group)
+            notice("erases an entity", group: replica.group)
             tell(
                 ErasureReceipt(index: index, term: term, revision: replica.shard!.newestRevision(of: entity)),
                 after: index, pending, replica)

@@ -179,7 +179,7 @@ extension Engine {
         guard !holdouts.isEmpty else { return }
         throw DirectoryRefusal(
             .formatHoldout,
-            "format \(floor) cannot be finalized: \(holdouts.joined(separator: ", ")). Upgrade what is older, and start or remove what is away"
+            "format \(floor) cannot be finalized: \(holdouts.joined(separator: ", ")). Upgrade the older nodes, and start or remove those that are down"
         )
     }
 

@@ -183,7 +183,7 @@ extension Engine {
     }
 
     private func retire(_ replica: Replica) {
-        notice("gives up its replica", group: replica.group)
+        notice("removes its replica", group: replica.group)
         abandonReads(of: replica.group)
         groups.remove(replica)
         reporter.forget(replica.group)

@@ -205,7 +205,7 @@ extension Engine {
     func watchPeers() {
         for peer in peers.order where peers[peer]!.suspect(ifSilentFor: settings.peerTimeout, now: now) {
             lost(peer)
-            notice("hears nothing from a connected node", node: peer)
+            notice("a connected node is silent", node: peer)
             for replica in replicas {
                 step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
             }

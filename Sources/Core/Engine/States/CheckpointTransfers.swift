@@ -212,7 +212,7 @@ extension Engine {
         replica.checkpoints.abandon()
         replica.migration = StateMigration()
         replica.journaledCommit = point.index
-        notice("takes in a checkpoint", group: replica.group)
+        notice("installs a checkpoint", group: replica.group)
         if replica.directory != nil {
             replica.directory = DirectoryMachine(checkpoint: state)
             directoryChanged()

@@ -161,7 +161,7 @@ extension Engine {
         let entities = Array(differing.prefix(Self.rebuildsMax))
         tally.statesDiffering += UInt64(entities.count)
         notice(
-            "replicas differ in states, which are made again from their events", group: replica.group,
+            "replicas differ in states, which are rebuilt from their events", group: replica.group,
             detail: "\(entities.count) entities, the first is “\(String(decoding: entities[0], as: UTF8.self))”")
         replica.comparison.rebuilt.formUnion(entities)
         replica.comparison.round!.isRebuilding = true
@@ -225,21 +225,19 @@ extension StateDigests {
     public static func compare(_ pages: [StateDigests]) -> (differing: [[UInt8]], count: Int, through: [UInt8]?) {
         let ends = pages.filter { !$0.isLast }.compactMap { $0.states.last?.entity }
         let end = ends.min { $0.lexicographicallyPrecedes($1) }
-        var first: [[UInt8]: Digest] = [:]
+        var seen: [[UInt8]: [Digest]] = [:]
         var differing: Set<[UInt8]> = []
         for page in pages {
             for state in page.states where state.version > 0 && !(end?.lexicographicallyPrecedes(state.entity) ?? false)
             {
-                guard let other = first[state.entity] else {
-                    first[state.entity] = state
-                    continue
+                for other in seen[state.entity] ?? []
+                where other.revision == state.revision && other.version == state.version {
+                    if other.digest != state.digest { differing.insert(state.entity) }
                 }
-                if other.revision == state.revision, other.version == state.version, other.digest != state.digest {
-                    differing.insert(state.entity)
-                }
+                seen[state.entity, default: []].append(state)
             }
         }
-        return (differing.sorted { $0.lexicographicallyPrecedes($1) }, first.count, end)
+        return (differing.sorted { $0.lexicographicallyPrecedes($1) }, seen.count, end)
     }
 
     public func encoded() -> [UInt8] {

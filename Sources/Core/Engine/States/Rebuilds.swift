@@ -50,7 +50,7 @@ extension Engine {
                 to: pending.origin,
                 .failed(
                     RequestFailure(
-                        .invalid, .malformed, "1 to \(Self.rebuildsMax) entities of a shard are made again at once")))
+                        .invalid, .malformed, "1 to \(Self.rebuildsMax) entities of a shard are rebuilt at once")))
         }
         // States made by other code would be wrong.
         guard mayServe(replica) else { return respond(to: pending.origin, .failed(unserved(replica))) }

@@ -95,7 +95,7 @@ extension Engine {
         let payload = replica.shard!.versionRecord(version, wall: time, at: now, salt: salt())
         guard let (index, term) = propose(payload, in: replica) else { return nil }
         replica.activation.last = (term, version)
-        notice("goes on with version \(version) of the kind's code", group: replica.group)
+        notice("activates version \(version) of the kind's code", group: replica.group)
         return index
     }
 

@@ -288,7 +288,7 @@ extension ShardMachine {
                 return .value(try runtime.value(fromState: stored.state), revision: stored.revision)
             }
             guard let version = stored.version ?? (isAllThereIs ? 1 : nil) else {
-                return .unreadable(stored, reason: "it says of no version")
+                return .unreadable(stored, reason: "it has no code version")
             }
             if version == runtime.version {
                 return .value(try runtime.value(fromState: stored.state), revision: stored.revision)
@@ -381,13 +381,13 @@ extension ShardMachine {
         guard !rebuildsWanted.isEmpty, rebuildsWanted.contains(entity) else { return }
         throw Failure(
             .overloaded,
-            "the state of “\(String(decoding: entity, as: UTF8.self))” is being made again from its events; nothing happened. Try again in a moment",
+            "the state of “\(String(decoding: entity, as: UTF8.self))” is being rebuilt from its events; nothing happened. Try again in a moment",
             retryAfterMilliseconds: 50)
     }
 
     /// The message for an entity in `quarantines`.
     public static func quarantineMessage(_ entity: String, of kind: String) -> String {
-        "the replicas of “\(entity)” come to different states from the same events, so none of them is shown. Has the kind's code changed without a new "
+        "the replicas of “\(entity)” have computed different states from the same events, so none of them is shown. Has the kind's code changed without a new "
             + "`version`? Run one program on all nodes, then `holdfast entity remake \(kind) \(entity)`"
     }
 }

@@ -71,7 +71,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
 
     private static let malformed = Failure(
         .malformed,
-        "this is no position of a feed; take one as a feed gave it, whole, or leave it out to begin with the oldest event"
+        "this is not a feed position; pass one exactly as a feed returned it, or leave it out to begin with the oldest event"
     )
 
     /// The position as text of letters, digits, `-` and `_`.

@@ -178,7 +178,7 @@ public struct ErasedID: Sendable {
 
     package init(_ event: FeedEvent) throws(JSONError) {
         guard let notice = try JSON.decode([String: ErasureNotice].self, from: event.event)[FeedEvent.erased] else {
-            throw JSONError(.typeMismatch, "an event without an entity is no erasure")
+            throw JSONError(.typeMismatch, "an event without an entity must be an erasure")
         }
         self.notice = notice
     }

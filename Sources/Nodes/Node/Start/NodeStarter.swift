@@ -366,7 +366,7 @@ struct NodeStarter: Sendable {
     /// runs in a forked copy.
     private static func openExecutionFile(_ configuration: NodeConfiguration) -> (ExecutionFile?, LastExecution?) {
         guard let (recorder, found) = ExecutionFile.take(from: configuration.dataDirectory) else {
-            configuration.logger.warning("the folder takes no mark of what is being executed")
+            configuration.logger.warning("the data folder cannot record which command is running")
             return (nil, nil)
         }
         if let found {

@@ -271,6 +271,8 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
 private struct PipedEvents {
     /// The shard of the last event that the reader has taken, and the place before that event.
     private var open: (shard: Int, place: LogCursor?)?
+    /// A write has failed, as the reader has ended.
+    private(set) var isBroken = false
 
     /// - Returns: false if it stopped before the end of the batch.
     mutating func write(_ batch: FeedBatch, _ lines: [String], _ reader: inout ConsumerReader, _ shown: OutputPosition)

@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastShards
 
 @Suite("Places of sessions")
-struct PlaceTests {
+struct SessionEpochTests {
 
     private func begin(
         _ leader: inout Leader, _ client: UInt64, at place: Int64, wall: Int64 = 1_000

@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastShards
 
 /// A stored state that this program cannot read is rebuilt from its events.
-@Suite struct RemakeTests {
+@Suite struct RebuildTests {
     private static let events = StoredState(
         events: [EventRun(Array(#"[{"incremented":{"by":2}},{"incremented":{"by":3}}]"#.utf8), of: 1)],
         insteadOf: StoredState(revision: 2, state: Array("{}".utf8)))
@@ -91,7 +91,7 @@ import Testing
         #expect(ask(&replica).json == "5")
     }
 
-    @Test func `a state that can be read is made again once the journal has it, and what comes meanwhile is added`()
+    @Test func `a state that can be read is rebuilt once the journal has it, and what comes meanwhile is added`()
         throws
     {
         var leader = try Leader()

@@ -8,7 +8,7 @@ import Testing
 @testable import HoldfastEngine
 
 /// A shard that is held for a backup accepts no commands, whatever way they arrive.
-@Suite struct HoldTests {
+@Suite struct BackupFenceTests {
     private let group = GroupID(1)
 
     private func increment(_ attempt: Attempt = .first, key: String? = nil) throws -> Request {

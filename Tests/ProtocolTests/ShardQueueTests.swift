@@ -4,7 +4,7 @@ import Testing
 
 @testable import HoldfastProtocol
 
-@Suite struct LaneTests {
+@Suite struct ShardQueueTests {
     @Test func `commands to each shard are numbered by themselves`() {
         var program = Program()
         let (one, other) = (program.next(to: 1), program.next(to: 2))
