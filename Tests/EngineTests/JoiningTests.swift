@@ -92,3 +92,13 @@ import Testing
         #expect(engine.addressBook.addresses.map(\.node) == (1...4).map { NodeID($0) })
     }
 }
+
+extension JoiningTests {
+    @Test func `a cluster of the first format serves no shard before its migration is committed`() throws {
+        var settings = EngineSettings()
+        settings.formats = 1...1
+        // Returns as soon as the shard is served.
+        let node = try LoneNode(settings: settings)
+        #expect(node.engine.directory?.formatFloor == FormatVersion.oldest)
+    }
+}

@@ -251,6 +251,8 @@ extension Engine {
         expireRequests()
         expireSendings()
         for replica in replicas {
+            // It has waited for the cluster's migration.
+            if replica.servingTerm == nil, replica.raft.isServing { followRole(replica) }
             settleVersion(of: replica)
             work(on: replica)
             advanceRebuilds(of: replica)

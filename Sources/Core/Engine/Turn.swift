@@ -262,7 +262,7 @@ extension Engine {
             membership.isFollowDue = true
         }
         if let leader = replica.raft.leader, leader != node { replica.formerOwner.followed(leader, now: now) }
-        if isServing, replica.servingTerm == nil {
+        if isServing, replica.servingTerm == nil, replica.shard == nil || !needsMigration {
             replica.formerOwner.replaced(now: now)
             replica.servingTerm = replica.raft.term
             tally.leadershipsGained += 1

@@ -183,10 +183,16 @@ extension Engine {
         )
     }
 
-    /// Raises the floor of a cluster that still has the format of release 0.1, which this program does not write. Members
-    /// that run release 0.2 then write the newer format too.
+    /// Whether the cluster still has the format of release 0.1, which this program does not write. Then this node serves no
+    /// shard and stores no state: a member that runs 0.2 would not recognize retries of commands in the newer format.
+    var needsMigration: Bool { directory.map { $0.isFounded && $0.formatFloor < FormatVersion.oldest } ?? false }
+
+    /// Asks the coordinator to raise the floor.
     func migrateFormat() {
-        guard let directory, directory.isFounded, directory.formatFloor < FormatVersion.oldest else { return }
+        guard needsMigration else { return }
+        notice(
+            "migrates the cluster from the format of release 0.1",
+            detail: "nodes of 0.1 are refused afterwards. If this line repeats, upgrade the other nodes")
         let command = DirectoryMachine.encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.oldest))
         dispatch(OpenRequest(request: .cluster(.directory(command)), origin: .none, hops: 0, arrived: now))
     }

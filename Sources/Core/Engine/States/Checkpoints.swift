@@ -79,7 +79,9 @@ extension Engine {
 
     /// States that the serving code cannot read are no loss while their events are kept. Where events are trimmed, only
     /// the serving code writes states.
-    private func mayWriteStates(of replica: Replica) -> Bool { settings.retainedEntries == nil || mayServe(replica) }
+    private func mayWriteStates(of replica: Replica) -> Bool {
+        !needsMigration && (settings.retainedEntries == nil || mayServe(replica))
+    }
 
     /// Every replica writes a checkpoint at exactly this entry. One that cannot is left out of the comparison.
     func checkpointForComparison(_ replica: Replica) {
