@@ -38,7 +38,7 @@ import Testing
     @Test func `one that was taken twice does not`() throws {
         let found = try problems(transfer + [transfer[2]])
         #expect(found.contains("bob took 5 cents 2 times; they were sent 1 times"))
-        #expect(found.contains("9 cents were paid in and not out, and 14 are there"))
+        #expect(found.contains("deposits minus withdrawals are 9 cents, but the balances add up to 14"))
     }
 
     @Test func `nor one that is still on its way, or came back although it was taken`() throws {
@@ -46,7 +46,7 @@ import Testing
         let returned = record("alice", #"{"returned":{"cents":5}}"#, isOwn: true)
         #expect(
             try problems(transfer.dropLast() + [returned]).contains(
-                "9 cents were paid in and not out, and 14 are there"))
+                "deposits minus withdrawals are 9 cents, but the balances add up to 14"))
     }
 
     @Test func `an order ends once`() throws {

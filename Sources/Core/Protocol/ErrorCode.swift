@@ -33,7 +33,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("already-founded", 409, [65], "The cluster exists: start the node with --seed."),
         ErrorCode(
             "bad-expression", 400, [64],
-            "The condition of a list is no expression of SQLite's, or uses what it may not."),
+            "The condition of a list is not an SQLite expression, or uses a forbidden feature."),
         ErrorCode(
             "blind-spot crash-test crash-test-failed demo disk mutation-missed no-mutations process rule-broken sqlite",
             nil,
@@ -41,7 +41,7 @@ package struct ErrorCode: Sendable {
             "`simulate`, `crash-test`, `demo` or `bench` could not run, or found a fault of Holdfast: report it."),
         ErrorCode("blocked", nil, [69, 74], "Another process has locked the journal: try again."),
         ErrorCode("cannot-write", nil, [74], "A file or folder cannot be created or written."),
-        ErrorCode("configuration", nil, [64], "A node's address or setting makes no sense."),
+        ErrorCode("configuration", nil, [64], "A node's address or setting is invalid."),
         ErrorCode(
             "consumer-taken", 503, [65],
             "Another reader has the consumer's name, or somebody has reset it: begin to read again."),
@@ -57,7 +57,7 @@ package struct ErrorCode: Sendable {
             "failed", nil, [69, 74],
             "An error that has no code of its own; for a journal, a failed write: restart the node."),
         ErrorCode("fatal", 500, [65], "The entity's code ends the process when it decides this command: fix the code."),
-        ErrorCode("fault", nil, [74], "What a node holds contradicts itself or the others: run `node repair`."),
+        ErrorCode("fault", nil, [74], "A node's data contradicts itself or the others: run `node repair`."),
         ErrorCode("forbidden", 403, [], "The token does not allow this."),
         ErrorCode("foreign-host", 421, [], "Without tokens, HTTP answers only under the name of this machine."),
         ErrorCode(
@@ -71,9 +71,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("kind-not-running", 503, [], "The node that was asked does not run the kind's code: ask another."),
         ErrorCode("last-node", 409, [65], "The only node cannot be removed."),
         ErrorCode("listen", nil, [69], "The port is taken, or may not be listened on."),
-        ErrorCode("malformed", 400, [64], "An id, a parameter or the payload is not of its form."),
+        ErrorCode("malformed", 400, [64], "An id, a parameter or the payload is invalid."),
         ErrorCode("malformed-address", 400, [64], "An address is not `host:port`."),
-        ErrorCode("malformed-name", 400, [64], "A name has characters that it may not have, or too many."),
+        ErrorCode("malformed-name", 400, [64], "A name is too long or has forbidden characters."),
         ErrorCode("malformed-placement", 409, [65], "A shard would be left without a sound set of replicas."),
         ErrorCode("method-not-allowed", 405, [], "The path takes other methods: see `Allow`."),
         ErrorCode("name-taken", 409, [65, 64], "Another node has this name."),
@@ -81,13 +81,13 @@ package struct ErrorCode: Sendable {
         ErrorCode("no-checkpoint", 503, [69], "The replica has no checkpoint yet."),
         ErrorCode(
             "no-cut", nil, [69],
-            "The shards did not stand still together for a backup: try again when all have an owner."),
+            "The shards could not all be paused for a backup: try again when all have an owner."),
         ErrorCode("no-healthy-peer", nil, [69], "No other node can fill the new one: restore a backup."),
         ErrorCode("no-majority", 503, [69], "Most replicas of the shard cannot be reached: start their nodes."),
         ErrorCode("no-node-up", 503, [69], "No node is up that could hold the shards."),
         ErrorCode("no-replica", 503, [69], "The node that was asked has no replica of the shard."),
         ErrorCode("no-space", nil, [74, 69], "The disk is full: free space."),
-        ErrorCode("not-a-database", nil, [74], "The file is no journal of Holdfast's."),
+        ErrorCode("not-a-database", nil, [74], "The file is not a Holdfast journal."),
         ErrorCode("not-empty", 409, [65], "The node still holds replicas."),
         ErrorCode("not-found", 404, [66], "What was named does not exist."),
         ErrorCode("not-founded", 503, [69], "The cluster does not exist yet."),
@@ -114,14 +114,15 @@ package struct ErrorCode: Sendable {
             "quarantined", 503, [70], "This program cannot read the entity, or its replicas differ: see `kinds list`."),
         ErrorCode(
             "refused", 422, [65, 74],
-            "The entity said no; the message says why. Of a node's start (74): the cluster does not take its journal."),
+            "The entity refused; the message says why. With exit code 74, the cluster rejected a starting node's journal."
+        ),
         ErrorCode(
             "removed-node", 404, [66, 76],
             "The cluster has removed this node: to join again, start it on an empty folder."),
         ErrorCode("replication-out-of-range", 400, [64], "A kind cannot have so many replicas."),
         ErrorCode("request-id-conflict", 409, [65], "The request id was used for another command: take a new one."),
         ErrorCode("revision-mismatch", 412, [65], "The entity is at another revision: read it and decide again."),
-        ErrorCode("running", nil, [65], "A node runs with this folder, of which this is a copy."),
+        ErrorCode("running", nil, [65], "A node is running on the original of this copied folder."),
         ErrorCode(
             "session-expired", 503, [69],
             "The shard has forgotten the client's session, and with it whether an earlier attempt took effect: read the entity."
@@ -139,7 +140,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("too-many-nodes", 409, [65], "The cluster has as many nodes as it can have."),
         ErrorCode("too-many-shards", 409, [65], "A node would hold too many shards: add nodes."),
         ErrorCode("too-slow", 408, [], "The request stopped arriving."),
-        ErrorCode("unauthorized", 401, [], "The request bears no valid token."),
+        ErrorCode("unauthorized", 401, [], "The request has no valid token."),
         ErrorCode("unavailable", 503, [69], "No node that could answer was reached."),
         ErrorCode("unchecked", nil, [69], "Some journals could not be checked; the others are sound."),
         ErrorCode("unknown-command", 404, [66], "The kind has no such command."),
@@ -148,14 +149,14 @@ package struct ErrorCode: Sendable {
         ErrorCode("unknown-member", 400, [64], "The command has a member that the node's program does not know."),
         ErrorCode("unknown-node", 404, [66], "The cluster has no such node."),
         ErrorCode("unknown-query", 404, [66], "The kind has no such query."),
-        ErrorCode("unknown-revision", 404, [], "The entity has not come to that revision."),
+        ErrorCode("unknown-revision", 404, [], "The entity has not reached that revision."),
         ErrorCode("unknown-shard", 404, [66], "There is no such shard."),
         ErrorCode(
             "unreadable-reply", 500, [69],
             "The answer has another type than the caller expects. A command may have taken effect."),
         ErrorCode("unstorable", 500, [65], "The entity's code made a state or event that has no JSON: fix the code."),
         ErrorCode("unsupported-media-type", 415, [], "The body must be JSON, not compressed."),
-        ErrorCode("usage", nil, [64], "An argument makes no sense."),
+        ErrorCode("usage", nil, [64], "An argument is invalid."),
         ErrorCode("version-goes-back", 409, [65], "A later version of the kind's code has served the shard."),
         ErrorCode("version-not-run", 409, [65], "No node of the shard that can be reached runs this version."),
         ErrorCode("version-not-supported", 505, [], "The request is of another version than HTTP/1.1."),

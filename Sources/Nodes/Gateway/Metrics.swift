@@ -12,7 +12,7 @@ package struct Metric: Sendable {
     package let type: Exposition.Kind
     package let labels: [String]
     package let meaning: String
-    /// When to alert, and what to check; empty if it needs no alert. Follows the words “Alert if”.
+    /// When to alert, and what to check; empty if it needs no alert. Follows the words “Check if”.
     package let concern: String
     /// Nil: not known now.
     let samples: @Sendable (Scrape) -> [Sample]?

@@ -106,13 +106,13 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
     private static var ofMetrics: [String] {
         let introduction = """
             `GET /metrics` answers in Prometheus' text format. Counters begin at 0 when the node starts. The \
-            application's metrics (swift-metrics) follow the node's.
+            application's metrics (swift-metrics) follow the node's. [Monitor a cluster](../operate/monitor.md) names the few that should wake you; other checks can wait until morning.
             """
         let metrics = sections(Metric.all) {
             "\($0.type.rawValue.capitalized)s"
         } entry: { metric in
             let labels = metric.labels.isEmpty ? "" : "{\(metric.labels.joined(separator: ","))}"
-            let alert = metric.concern.isEmpty ? "" : " **Alert** if \(metric.concern)."
+            let alert = metric.concern.isEmpty ? "" : " **Check** if \(metric.concern)."
             return (code(metric.name + labels), metric.meaning + alert)
         }
         return ["# Metrics", introduction] + metrics
