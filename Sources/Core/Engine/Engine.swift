@@ -33,13 +33,13 @@ public final class Engine {
     private(set) var runtimes: [String: KindRuntime] = [:]
     @exclusivity(unchecked) var groups = Groups()
     /// The newest committed directory that this node has applied.
-    var router = Router()
+    @exclusivity(unchecked) var router = Router()
     var membership = Membership()
     var coordinator = Coordinator()
     var reporter: Reporter
     var addressBook: AddressBook
 
-    private(set) var now: Instant
+    @exclusivity(unchecked) private(set) var now: Instant
     /// What this node's wall clock says.
     private(set) var wall: WallTime
     var clock: ClusterClock

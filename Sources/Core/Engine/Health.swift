@@ -125,7 +125,7 @@ extension Engine {
 
     private func work() -> [EngineHealth.Work] {
         var result: [EngineHealth.Work] = []
-        for replica in replicas where replica.servingTerm != nil && replica.shard != nil {
+        for replica in replicas where replica.servingTerm != nil && replica.isShard {
             for (type, shard) in replica.shard!.workSummaries() {
                 let position =
                     result.firstIndex { $0.kind == replica.kind && $0.type == type.rawValue } ?? result.endIndex

@@ -185,7 +185,7 @@ extension Engine {
                 guard let outcome = apply(entry, to: replica) else { return }
                 if let outcome {
                     if !watches.isEmpty { tell(of: outcome.entity, in: replica) }
-                } else if replica.shard?.comparisonPoint == entry.index {
+                } else if replica.isShard, replica.shard!.comparisonPoint == entry.index {
                     checkpointForComparison(replica)
                 }
                 directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
@@ -202,7 +202,7 @@ extension Engine {
     /// Applies one entry; nil after a fault.
     private func apply(_ entry: Entry, to replica: Replica) -> Applied?? {
         do throws(MalformedBytes) {
-            if replica.shard != nil {
+            if replica.isShard {
                 defer { crashGuard.didRun() }
                 return .some(try replica.shard!.apply(entry) { crashGuard.willLoad($0, of: replica.kind) })
             }
@@ -262,7 +262,7 @@ extension Engine {
             membership.isFollowDue = true
         }
         if let leader = replica.raft.leader, leader != node { replica.formerOwner.followed(leader, now: now) }
-        if isServing, replica.servingTerm == nil, replica.shard == nil || !needsMigration {
+        if isServing, replica.servingTerm == nil, !replica.isShard || !needsMigration {
             replica.formerOwner.replaced(now: now)
             replica.servingTerm = replica.raft.term
             tally.leadershipsGained += 1

@@ -22,7 +22,7 @@ extension Engine {
 
     /// Begins the work that is due.
     func work(on replica: Replica) {
-        guard replica.servingTerm != nil, replica.shard != nil, mayServe(replica) else { return }
+        guard replica.servingTerm != nil, replica.isShard, mayServe(replica) else { return }
         for item in replica.shard!.takeWork(at: now, wall: time, except: suspendedWork) { begin(item, of: replica) }
     }
 
@@ -233,7 +233,7 @@ extension Engine {
     }
 
     func settleWork(_ pending: OpenRequest, _ replica: Replica, _ work: UInt64, isDropped: Bool) {
-        guard replica.shard != nil else { return respond(to: pending.origin, .failed(.notLeader)) }
+        guard replica.isShard else { return respond(to: pending.origin, .failed(.notLeader)) }
         guard let item = replica.shard!.workItem(work) else {
             return respond(
                 to: pending.origin,

@@ -67,7 +67,7 @@ extension Engine {
 
     /// The backup includes everything proposed before, so the answer comes when that is committed.
     func fence(_ replica: Replica, for backup: UInt64, _ milliseconds: UInt32, _ pending: OpenRequest) {
-        guard let term = replica.servingTerm, replica.shard != nil else {
+        guard let term = replica.servingTerm, replica.isShard else {
             return refuseFence(pending, "node \(node) does not own it")
         }
         if replica.fence?.backup != backup {

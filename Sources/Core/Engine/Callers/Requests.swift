@@ -278,7 +278,7 @@ extension Engine {
     public func loaded(
         _ group: GroupID, _ requests: [LoadRequest], _ results: [LoadResult], isCheckpoint: Bool
     ) {
-        guard let replica = replica(group), replica.shard != nil else { return }
+        guard let replica = replica(group), replica.isShard else { return }
         precondition(requests.count == results.count, "\(requests.count) loads, \(results.count) results")
         for (request, result) in zip(requests, results) {
             let load = Execution.load(replica.kind, request.entity)
@@ -296,7 +296,7 @@ extension Engine {
 
     /// Takes in one loaded item; the requests that wait for it go on.
     func take(_ group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ trial: Trial) {
-        guard let replica = replica(group), replica.shard != nil else { return }
+        guard let replica = replica(group), replica.isShard else { return }
         crashGuard.willLoad(request.entity, of: replica.kind)
         do throws(MalformedBytes) { try replica.shard!.loaded(request, result, isFatal: trial == .fatal) } catch {
             return fail("the journal's state of group \(group) and its log do not fit: \(error)")

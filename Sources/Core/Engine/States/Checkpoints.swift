@@ -63,7 +63,7 @@ extension Engine {
         {
             return true
         }
-        guard replica.shard != nil else { return false }
+        guard replica.isShard else { return false }
         if replica.shard!.hasScrubs || replica.shard!.dirtyBytes >= settings.checkpointBytes { return true }
         return !isAbsent
             && (replica.shard!.dirtyEntries >= settings.checkpointEntries

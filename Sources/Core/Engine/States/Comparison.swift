@@ -56,7 +56,7 @@ extension Engine {
     }
 
     private func isComparisonDue(_ replica: Replica) -> Bool {
-        guard replica.servingTerm != nil, replica.shard != nil else { return false }
+        guard replica.servingTerm != nil, replica.isShard else { return false }
         guard let last = replica.comparison.at else {
             replica.comparison.at = now
             return false

@@ -45,7 +45,7 @@ extension Engine {
     static let rebuildsMax = 256
 
     func remake(_ entities: [[UInt8]], _ pending: OpenRequest, _ replica: Replica) {
-        guard replica.shard != nil, !entities.isEmpty, entities.count <= Self.rebuildsMax else {
+        guard replica.isShard, !entities.isEmpty, entities.count <= Self.rebuildsMax else {
             return respond(
                 to: pending.origin,
                 .failed(

@@ -107,7 +107,7 @@ extension Engine {
         guard let replica = replica(group), replica.migration.pass?.isAsked ?? false else { return }
         replica.migration.pass!.isAsked = false
         // After a failed read, ask again with the next tick.
-        guard replica.shard != nil, case .document(let body) = response, let page = try? StateDigests(encoded: body)
+        guard replica.isShard, case .document(let body) = response, let page = try? StateDigests(encoded: body)
         else { return }
         let version = replica.shard!.runtime.version
         replica.migration.pass!.after = page.states.last?.entity ?? replica.migration.pass!.after
@@ -126,6 +126,6 @@ extension Engine {
 
     /// Whether the serving code made all states in the shard's checkpoint, so that their events may be trimmed.
     func isMigrated(_ replica: Replica) -> Bool {
-        replica.shard == nil || (mayServe(replica) && !mayHaveOtherStates(replica))
+        !replica.isShard || (mayServe(replica) && !mayHaveOtherStates(replica))
     }
 }

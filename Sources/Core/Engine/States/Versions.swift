@@ -23,7 +23,7 @@ extension Engine {
         let isOwn = replica.shard?.version == replica.shard?.runtime.version
         if isOwn, replica.activation.last == nil { return true }
         if replica.isAbsent { return false }
-        guard replica.shard != nil, !settings.broken.contains(.serveAnyVersion)
+        guard replica.isShard, !settings.broken.contains(.serveAnyVersion)
         else { return true }
         return isOwn && version(activatedIn: replica) == replica.shard!.version
     }
@@ -58,7 +58,7 @@ extension Engine {
 
     /// Whether a node may lead the shard: its code is the serving version, or the next one.
     func mayServe(_ replica: Replica, on peer: NodeID) -> Bool {
-        guard replica.shard != nil else { return true }
+        guard replica.isShard else { return true }
         guard runs(replica.kind, on: peer) else { return false }
         guard !settings.broken.contains(.serveAnyVersion) else { return true }
         let served = version(activatedIn: replica)
@@ -69,7 +69,7 @@ extension Engine {
     /// Activates this program's code, or hands the shard to a node that may serve it. Called from time to time while
     /// this node leads.
     func settleVersion(of replica: Replica) {
-        guard replica.servingTerm != nil, !isStopping, replica.shard != nil else { return }
+        guard replica.servingTerm != nil, !isStopping, replica.isShard else { return }
         // Read as in `mayServe`.
         let (served, own) = (replica.shard!.version, replica.shard!.runtime.version)
         if replica.isAbsent { return handOver(replica, isForVersion: true) }

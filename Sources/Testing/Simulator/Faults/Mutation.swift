@@ -81,7 +81,7 @@ public struct Mutation: Sendable {
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint holds the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 23, "a checkpoint holds the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint holds the request keys and their replies"),
         Mutation(
@@ -196,6 +196,6 @@ public struct Mutation: Sendable {
             faults: [.writeError, .crashAll]),
         Mutation("skip-checksums", .skipChecksums, 22, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is turned away", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 492, "an old copy of a journal is turned away", faults: [.oldImage]),
     ]
 }
