@@ -37,9 +37,8 @@ final class Stage {
         }
         await TestSlots.shared.giveBack(place)
         // The test runner's duration includes the wait for a place.
-        print(
-            "On the stage for \((ContinuousClock.now - start).formatted(.units(allowed: [.seconds], fractionalPart: .show(length: 1)))): \(Test.current?.name ?? "")"
-        )
+        let seconds = Double(Int((ContinuousClock.now - start) / .milliseconds(100))) / 10
+        print("Ran for \(seconds) seconds: \(Test.current?.name ?? "")")
     }
 
     private static func run(_ body: (Stage) async throws -> Void) async throws {

@@ -42,7 +42,7 @@ public final class Engine {
     @exclusivity(unchecked) private(set) var now: Instant
     /// What this node's wall clock says.
     private(set) var wall: WallTime
-    var clock: ClusterClock
+    @exclusivity(unchecked) var clock: ClusterClock
     private var lastTick: Instant
     private var hasTicked = false
 

@@ -64,7 +64,6 @@ final class Replica {
     /// Whether this program does not run the shard's kind: it stores, votes and hands the shard over.
     var isAbsent: Bool { shard?.runtime.isAbsent ?? false }
 
-    /// Not `shard != nil`, which copies the machine.
     var isShard: Bool { group != .directory }
 
     /// Whether it has changed since its last checkpoint began.

@@ -42,6 +42,9 @@ public struct ByteWriter: Sendable {
         bytes.append(contentsOf: value)
     }
 
+    /// Other modules would call the generic function unspecialized.
+    public mutating func writeShort(_ value: [UInt8]) { value.withUnsafeBytes { writeShort($0) } }
+
     public mutating func writeShort(_ value: String) { writeShort(value.utf8) }
 
     /// The same for bytes in a buffer.

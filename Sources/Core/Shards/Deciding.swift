@@ -24,13 +24,16 @@ public struct CommandRequest: Hashable, Sendable {
     @usableFromInline package var work: UInt64?
 
     @inlinable public init(
-        entity: [UInt8], name: String, payload: [UInt8], request: RequestID? = nil, attempt: Attempt = .first
+        entity: [UInt8], name: String, payload: [UInt8], request: RequestID? = nil, attempt: Attempt = .first,
+        expectedRevision: UInt64? = nil, caller: String? = nil
     ) {
         self.entity = entity
         self.name = name
         self.payload = payload
         self.request = request
         self.attempt = attempt
+        self.expectedRevision = expectedRevision
+        self.caller = caller
     }
 }
 

@@ -149,13 +149,11 @@ extension Engine {
 
     /// The command as the shard sees it.
     func asked(_ command: EntityCommand) -> CommandRequest {
-        var request = CommandRequest(
+        let wasRunning = crashGuard.wasRunning(Execution(command), command.request, now: now)
+        return CommandRequest(
             entity: command.entity, name: command.name, payload: command.payload, request: command.request,
-            attempt: crashGuard.wasRunning(Execution(command), command.request, now: now) ? .afterLoss : command.attempt
-        )
-        request.expectedRevision = command.expectedRevision
-        request.caller = command.caller
-        return request
+            attempt: wasRunning ? .afterLoss : command.attempt, expectedRevision: command.expectedRevision,
+            caller: command.caller)
     }
 
     private func response(_ answer: Answer, in replica: Replica) -> Response {

@@ -16,7 +16,7 @@ internal import HoldfastShards
 /// the next process reads.
 final class CrashGuard {
     /// What was running in processes that ended: known for certain.
-    var suspects = Suspects()
+    @exclusivity(unchecked) var suspects = Suspects()
     /// Processes that were lost and have not said yet what they were running.
     private var lost = LostProcesses()
     private var trials = Trials()

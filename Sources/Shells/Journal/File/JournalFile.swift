@@ -30,7 +30,7 @@ public final class JournalFile {
     var flushedThrough: Int64
     var rowsSinceFlush = 0
     /// The entity hashes of the entries being appended. A property to reuse its storage.
-    var hashes: [UInt32] = []
+    @exclusivity(unchecked) var hashes: [UInt32] = []
 
     /// Groups whose rows the current transaction must write.
     private var touched: [StoredGroup] = []
