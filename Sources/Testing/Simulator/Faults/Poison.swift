@@ -42,8 +42,8 @@ struct Poison {
     static func isPoison(_ payload: [UInt8]) -> Bool { payload.text.contains("poison") }
 }
 
-/// Checks what a process is about to execute, like the folder's mark, and crashes it if it is poison.
-final class PoisonMark: ExecutionRecorder {
+/// Checks what a process is about to execute, like `ExecutionFile`, and crashes it if it is poison.
+final class PoisonRecorder: ExecutionRecorder {
     private unowned let host: SimulatedHost
     private var begun: LastExecution?
     init(_ host: SimulatedHost) { self.host = host }

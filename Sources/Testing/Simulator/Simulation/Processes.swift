@@ -129,7 +129,7 @@ extension Simulation {
                 tombstones: host.disk.tombstones.keys.sorted().map { host.disk.tombstones[$0]! }),
             cluster: cluster, node: node, runtimes: runtimes(of: host),
             settings: scenario.settings, seed: generator.next(), now: now, wall: wall(host),
-            recorder: poisons.isEmpty ? nil : PoisonMark(host), lastExecution: host.lastExecution)
+            recorder: poisons.isEmpty ? nil : PoisonRecorder(host), lastExecution: host.lastExecution)
         host.fatalExecution = nil
         host.engine = engine
         host.isProceeding = false
