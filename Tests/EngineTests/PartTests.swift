@@ -42,6 +42,24 @@ struct PartTests {
         #expect(owner.lost == (matters ? NodeID(2) : nil))
     }
 
+    @Test func `two executions that crash one process after the other are both known to the third`() {
+        final class Recorder: ExecutionRecorder {
+            var remembered: Set<UInt64> = []
+            func remember(_ digest: UInt64) { remembered.insert(digest) }
+            func begin(
+                _: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?
+            ) {}
+            func end(wasExecuted: Bool) {}
+            func forget(where _: ([UInt8]) -> Bool) {}
+        }
+        let (recorder, executions) = (Recorder(), [Execution.load("counter", [97]), Execution.load("counter", [98])])
+        let guards = executions.map {
+            CrashGuard(recorder: recorder, lastExecution: LastExecution($0, request: nil), broken: [], now: .zero)
+        }
+        let known = executions.filter { execution in guards[1].wasRunning(execution, now: .zero) }
+        #expect(known == executions)
+    }
+
     @Test func `leaders report changes often, and everything now and then`() {
         var reporter = Reporter(now: at(0))
         let due = [200, 300, 400, 2_000, 2_200].map { reporter.due(now: at($0), EngineSettings()) }

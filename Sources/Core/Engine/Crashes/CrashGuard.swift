@@ -77,7 +77,10 @@ final class CrashGuard {
     init(recorder: (any ExecutionRecorder)?, lastExecution: LastExecution?, broken: BrokenRules, now: Instant) {
         (self.recorder, self.lastExecution, self.broken) = (recorder, lastExecution, broken)
         suspects.remembered = recorder?.remembered ?? []
-        if let lastExecution { suspects.insert(lastExecution.execution, lastExecution.request, now: now) }
+        guard let lastExecution else { return }
+        suspects.insert(lastExecution.execution, lastExecution.request, now: now)
+        // Another execution may crash this process before that one is tried. Then the next process must know both.
+        recorder?.remember(lastExecution.execution.digest)
     }
 
     // MARK: What is running
@@ -357,7 +360,7 @@ struct Suspects {
     private var entries: [Key: Entry] = [:]
     private var order: Deque<Key> = []
 
-    /// Digests of executions that earlier processes of this node refused after a copy had crashed.
+    /// Digests of executions that crashed earlier processes of this node, or their copies.
     var remembered: Set<UInt64> = []
 
     var isEmpty: Bool { entries.isEmpty && remembered.isEmpty }

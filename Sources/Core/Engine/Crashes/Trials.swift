@@ -62,7 +62,7 @@ public protocol ExecutionRecorder: AnyObject {
         _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?)
     /// - Parameter wasExecuted: whether the application's code may have run since `begin`.
     func end(wasExecuted: Bool)
-    /// Keeps the digest of a refused execution for ten minutes, also for later processes.
+    /// Keeps the digest of an execution that crashed for ten minutes, also for later processes.
     func remember(_ refused: UInt64)
     /// Digests that earlier processes kept.
     var remembered: Set<UInt64> { get }

@@ -106,7 +106,7 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
     private static var ofMetrics: [String] {
         let introduction = """
             `GET /metrics` answers in Prometheus' text format. Counters begin at 0 when the node starts. The \
-            application's metrics (swift-metrics) follow the node's. [Monitor a cluster](../operate/monitor.md) names the few that should wake you; other checks can wait until morning.
+            application's metrics (swift-metrics) follow the node's. `docs/operate/monitor.md` names the few that should wake you; other checks can wait until morning.
             """
         let metrics = sections(Metric.all) {
             "\($0.type.rawValue.capitalized)s"
