@@ -48,14 +48,12 @@ extension Simulation {
     /// Whether a group may still depend on a lost disk.
     var isAnyDiskDamaged: Bool { hosts.contains { $0.isDamaged && !watch.isRemoved($0.node) } }
 
-    /// Considers the group's members according to every disk.
+    /// Considers the group's members according to every disk, and to every process: a change may not be written yet.
     private func mayLose(_ node: NodeID, _ group: GroupID) -> Bool {
-        hosts.allSatisfy { host in
-            guard let configuration = host.disk.groups[group]?.configuration, configuration.contains(node) else {
-                return true
-            }
-            return configuration.voters.contains(node) && configuration.voters.count > 2
-        }
+        let configurations =
+            hosts.compactMap { $0.disk.groups[group]?.configuration }
+            + hosts.compactMap { $0.engine?.raft(of: group)?.configuration }
+        return configurations.allSatisfy { !$0.contains(node) || ($0.voters.contains(node) && $0.voters.count > 2) }
     }
 
     private func noteDamage(_ host: SimulatedHost) {
