@@ -9,18 +9,18 @@ import Testing
 /// `GET /v1/projections`, with read models in predefined states.
 @Suite struct ReadModelListTests {
     private struct Models: ReadModelSet {
-        var given: [ReadModelStatus]
+        var given: [ReadModelStanding]
 
         func services(beside node: Node) -> [any Service] { [] }
-        func standings() -> [ReadModelStatus] { given }
+        func standings() -> [ReadModelStanding] { given }
         func rebuild(_ name: String) {}
-        func skip(_ name: String) -> [ReadModelStatus.Stop] { [] }
+        func skip(_ name: String) -> [ReadModelStanding.Stop] { [] }
     }
 
     @Test func `read models are listed with how far they are behind, and what is wrong`() async throws {
-        let stop = ReadModelStatus.Stop(kind: "counter", id: "a", revision: 2, error: "too much")
-        func standing(_ name: String, version: Int? = 1, stops: [ReadModelStatus.Stop] = []) -> ReadModelStatus {
-            ReadModelStatus(
+        let stop = ReadModelStanding.Stop(kind: "counter", id: "a", revision: 2, error: "too much")
+        func standing(_ name: String, version: Int? = 1, stops: [ReadModelStanding.Stop] = []) -> ReadModelStanding {
+            ReadModelStanding(
                 name: name, path: "\(name).db", version: version, positions: ["counter": nil], stops: stops,
                 isRebuilding: false)
         }

@@ -159,10 +159,10 @@ public struct PostgreSQLReadModels: ReadModelSet {
     }
 
     /// The state of each read model, from its schema, whichever process writes it.
-    public func standings() async throws -> [ReadModelStatus] {
-        var states: [ReadModelStatus] = []
+    public func standings() async throws -> [ReadModelStanding] {
+        var states: [ReadModelStanding] = []
         for projection in projections {
-            var state = ReadModelStatus(
+            var state = ReadModelStanding(
                 name: projection.name, path: "schema \(projection.name)", kinds: projection.sources.map(\.kind))
             do {
                 state = try await reader(projection.name).read { [state] in try $0.complete(state) }
@@ -180,7 +180,7 @@ public struct PostgreSQLReadModels: ReadModelSet {
     }
 
     /// Skips the changes at which a read model's shards have stopped.
-    public func skip(_ name: String) async throws -> [ReadModelStatus.Stop] {
+    public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
         try await reader(name).run { database in try database.transact { try $0.skipStops() } }
     }
 

@@ -98,10 +98,10 @@ public struct ReadModels: ReadModelSet {
     private func path(_ name: String) -> String { "\(folder)/\(name).db" }
 
     /// The state of each, from its file, whichever process writes it.
-    public func standings() async throws -> [ReadModelStatus] {
-        var states: [ReadModelStatus] = []
+    public func standings() async throws -> [ReadModelStanding] {
+        var states: [ReadModelStanding] = []
         for projection in projections {
-            var state = ReadModelStatus(
+            var state = ReadModelStanding(
                 name: projection.name, path: path(projection.name), kinds: projection.sources.map(\.kind))
             if FileIdentity(state.path) != nil {
                 do { state = try await open(projection.name).read { [state] in try $0.complete(state) } } catch {
@@ -119,7 +119,7 @@ public struct ReadModels: ReadModelSet {
     }
 
     /// Skips the changes at which the shards of a read model wait.
-    public func skip(_ name: String) async throws -> [ReadModelStatus.Stop] {
+    public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
         try await open(name).write { try $0.skipStops() }
     }
 

@@ -297,14 +297,14 @@ package struct ReadModelDocument: Encodable, Sendable {
     /// history.
     package var behind: UInt64?
     package var isRebuilding: Bool
-    package var stopped: [ReadModelStatus.Stop]
+    package var stopped: [ReadModelStanding.Stop]
     package var problem: String?
     /// The same in words.
     package var state: String
 
     /// Compares these read models with the newest events of a cluster.
     package static func list(
-        _ models: [ReadModelStatus], of cluster: any ClusterAccess, timeout: Duration
+        _ models: [ReadModelStanding], of cluster: any ClusterAccess, timeout: Duration
     ) async throws -> [ReadModelDocument] {
         var ends: [String: FeedPosition] = [:]
         for kind in Set(models.flatMap(\.positions.keys)).sorted() {
@@ -314,7 +314,7 @@ package struct ReadModelDocument: Encodable, Sendable {
         return models.map { ReadModelDocument($0, ends: ends) }
     }
 
-    private init(_ model: ReadModelStatus, ends: [String: FeedPosition]) {
+    private init(_ model: ReadModelStanding, ends: [String: FeedPosition]) {
         (name, path, version) = (model.name, model.path, model.version)
         (isRebuilding, stopped, problem) = (model.isRebuilding, model.stops, model.problem)
         behind = 0
@@ -328,7 +328,7 @@ package struct ReadModelDocument: Encodable, Sendable {
         state = Self.state(of: model, hasHistory: behind != nil)
     }
 
-    private static func state(of model: ReadModelStatus, hasHistory: Bool) -> String {
+    private static func state(of model: ReadModelStanding, hasHistory: Bool) -> String {
         if let problem = model.problem { return "cannot be read: \(problem)" }
         if model.isRebuilding { return "is being rebuilt" }
         if let stop = model.stops.first {

@@ -53,21 +53,21 @@ extension ModelTables {
     }
 
     /// Lets the shards skip the changes at which they wait, and returns those.
-    package func skipStops() throws -> [ReadModelStatus.Stop] {
+    package func skipStops() throws -> [ReadModelStanding.Stop] {
         let stops = try stops()
         try query("UPDATE holdfast_stopped SET skip = true")
         return stops
     }
 
-    private func stops() throws -> [ReadModelStatus.Stop] {
+    private func stops() throws -> [ReadModelStanding.Stop] {
         try query("SELECT kind, id, revision, error FROM holdfast_stopped WHERE NOT skip ORDER BY kind, shard").map {
-            ReadModelStatus.Stop(
+            ReadModelStanding.Stop(
                 kind: $0.text("kind"), id: $0.text("id"), revision: $0.number("revision"), error: $0.text("error"))
         }
     }
 
     /// Adds what the tables say to the state of a read model without rows.
-    package func complete(_ empty: ReadModelStatus) throws -> ReadModelStatus {
+    package func complete(_ empty: ReadModelStanding) throws -> ReadModelStanding {
         var state = empty
         state.version = try model()?.version
         state.isRebuilding = try isRebuildWanted()
@@ -139,7 +139,7 @@ extension SQLRowStore {
     package func isRebuildWanted() async throws -> Bool { try await run { try $0.isRebuildWanted() } }
 }
 
-extension ReadModelStatus {
+extension ReadModelStanding {
     /// The state of a read model without rows.
     package init(name: String, path: String, kinds: [String]) {
         self.init(name: name, path: path, version: nil, positions: [:], stops: [], isRebuilding: false)

@@ -12,16 +12,16 @@ public protocol ReadModelSet: Sendable {
     /// The services that keep them up to date, to run beside a node.
     func services(beside node: Node) throws -> [any Service]
     /// The state of each, by its file.
-    func standings() async throws -> [ReadModelStatus]
+    func standings() async throws -> [ReadModelStanding]
     /// Asks the process that writes a read model to rebuild its rows; the old ones stay until then.
     func rebuild(_ name: String) async throws
     /// Skips the changes at which the shards of a read model wait.
     /// - Returns: those changes.
-    func skip(_ name: String) async throws -> [ReadModelStatus.Stop]
+    func skip(_ name: String) async throws -> [ReadModelStanding.Stop]
 }
 
 /// The state of a read model.
-public struct ReadModelStatus: Hashable, Sendable {
+public struct ReadModelStanding: Hashable, Sendable {
     /// The projection's name.
     public var name: String
     /// The SQLite file.
