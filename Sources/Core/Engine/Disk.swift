@@ -75,6 +75,7 @@ struct AfterWrite {
     var trims: [(group: GroupID, index: LogIndex)] = []
     var messages: [(to: NodeID, group: GroupID, message: Message)] = []
     var reads: [JournalRead] = []
+    var spans: [TraceSpan] = []
 }
 
 /// A disk that is full, or that cannot be written because another process holds its lock.

@@ -65,6 +65,8 @@ public final class Engine {
     var kindCounters: [String: KindCounters] = [:]
     /// Whether new requests must wait because the loop has other work. Asked before each one.
     public var isTurnOver: () -> Bool = { false }
+    /// Nil unless the program has a tracer.
+    @exclusivity(unchecked) package var traces: Traces?
     /// The effects that this program has handlers for, for display.
     public var effectHandlers: [String] = []
 

@@ -101,6 +101,7 @@ extension Engine {
     /// The current batch is durable: send what waited for it.
     public func persisted() {
         let waiting = disk.completed()
+        for span in waiting.spans { span.end(nil) }
         for item in waiting.messages { send(item.message, of: item.group, to: item.to) }
         for item in waiting.marks {
             guard let replica = replica(item.group) else { continue }

@@ -226,10 +226,11 @@ public struct Context: Sendable {
     public var isOwn = false
     package var request: RequestID?
     package var salt: UniqueID
+    private var span: Traceparent?
 
     package init(
         entity: [UInt8], revision: UInt64, now: Moment, caller: String? = nil, request: RequestID? = nil,
-        salt: UniqueID = .zero
+        salt: UniqueID = .zero, span: Traceparent? = nil
     ) {
         self.entity = entity
         self.revision = revision
@@ -237,6 +238,7 @@ public struct Context: Sendable {
         self.caller = caller
         self.request = request
         self.salt = salt
+        self.span = span
     }
 
     /// A context for a test.
@@ -246,6 +248,10 @@ public struct Context: Sendable {
 
     /// The entity's id.
     public var id: String { String(decoding: entity, as: UTF8.self) }
+
+    /// The request's `traceparent` (W3C Trace Context); nil if its caller does not trace. Put it into an event or an
+    /// effect to continue the trace there.
+    public var traceparent: String? { span?.description }
 
     /// The caller's idempotency key; nil without one.
     public var requestID: String? {

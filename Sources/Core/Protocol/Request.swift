@@ -30,6 +30,8 @@ public struct EntityCommand: Hashable, Sendable {
     public var expectedRevision: UInt64?
     /// As `Context.caller`. The node that a client is connected to sets it.
     public var caller: String?
+    /// The caller's span, if it traces.
+    public var traceparent: Traceparent?
 
     @inlinable public init(
         kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?, attempt: Attempt = .first,
@@ -57,6 +59,8 @@ public struct EntityQuery: Hashable, Sendable {
     public var consistency: ReadConsistency
     /// `.afterLoss`: the process that had it ended or fell silent, perhaps because of it.
     public var attempt: Attempt
+    /// The caller's span, if it traces.
+    public var traceparent: Traceparent?
 
     public init(
         kind: String, entity: [UInt8], name: String, payload: [UInt8], consistency: ReadConsistency,
@@ -180,6 +184,28 @@ extension Request {
     package var kind: String? {
         if case .shard(let question) = self { return question.kind }
         return subject?.kind
+    }
+
+    /// Only commands and queries carry one.
+    package var traceparent: Traceparent? {
+        switch self {
+        case .command(let command): command.traceparent
+        case .query(let query): query.traceparent
+        case .history, .shard, .cluster: nil
+        }
+    }
+
+    /// The request within another span, or in none.
+    package func traced(by parent: Traceparent?) -> Request {
+        switch self {
+        case .command(var command):
+            command.traceparent = parent
+            return .command(command)
+        case .query(var query):
+            query.traceparent = parent
+            return .query(query)
+        case .history, .shard, .cluster: return self
+        }
     }
 
     /// The entity that the request concerns, if it is only one.

@@ -5,9 +5,15 @@ public import HoldfastPrimitives
 extension ByteWriter {
     mutating func write(_ consistency: ReadConsistency) { write(UInt8(consistency == .linearizable ? 0 : 1)) }
 
+    private mutating func write(prefix parent: Traceparent) {
+        write(UInt8(32))
+        parent.write(to: &self)
+    }
+
     public mutating func write(_ request: Request) {
         switch request {
         case .command(let command):
+            if let parent = command.traceparent { write(prefix: parent) }
             write(UInt8(command.caller != nil ? 11 : command.expectedRevision == nil ? 1 : 9))
             writeShort(command.kind)
             writeShort(command.entity)
@@ -21,6 +27,7 @@ extension ByteWriter {
             }
             if let revision = command.expectedRevision { write(revision) }
         case .query(let query):
+            if let parent = query.traceparent { write(prefix: parent) }
             write(UInt8(query.attempt == .first ? 2 : 8))
             writeShort(query.kind)
             writeShort(query.entity)
@@ -122,7 +129,14 @@ extension ByteReader {
     package static var fieldBytesMax: Int { 4 * Limits.payloadBytesMax }
 
     public mutating func readRequest() throws(MalformedBytes) -> Request {
-        switch try read(UInt8.self) {
+        let tag = try read(UInt8.self)
+        guard tag == 32 else { return try readRequest(tag: tag) }
+        let parent = try Traceparent(from: &self)
+        return try readRequest(tag: try read()).traced(by: parent)
+    }
+
+    private mutating func readRequest(tag: UInt8) throws(MalformedBytes) -> Request {
+        switch tag {
         case 1: return .command(try readCommand())
         case 2:
             return .query(
@@ -270,6 +284,8 @@ extension Request {
 }
 
 extension Request {
-    @available(*, deprecated, message: "Every supported version of the protocol can express every request.")
-    public func spoken(in version: UInt16) -> Request? { version < FormatVersion.oldest ? nil : self }
+    /// The request without what this version of the wire protocol lacks; nil if the version is not supported.
+    public func spoken(in version: UInt16) -> Request? {
+        version >= FormatVersion.third ? self : version < FormatVersion.oldest ? nil : traced(by: nil)
+    }
 }

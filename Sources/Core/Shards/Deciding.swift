@@ -20,12 +20,14 @@ public struct CommandRequest: Hashable, Sendable {
     public var isDoubtful = false
     /// The caller, if known.
     public var caller: String?
+    /// The caller's span, if it traces.
+    public var traceparent: Traceparent?
     /// The shard's work item that this command belongs to; nil for a caller's command.
     @usableFromInline package var work: UInt64?
 
     @inlinable public init(
         entity: [UInt8], name: String, payload: [UInt8], request: RequestID? = nil, attempt: Attempt = .first,
-        expectedRevision: UInt64? = nil, caller: String? = nil
+        expectedRevision: UInt64? = nil, caller: String? = nil, traceparent: Traceparent? = nil
     ) {
         self.entity = entity
         self.name = name
@@ -34,6 +36,7 @@ public struct CommandRequest: Hashable, Sendable {
         self.attempt = attempt
         self.expectedRevision = expectedRevision
         self.caller = caller
+        self.traceparent = traceparent
     }
 }
 
@@ -112,7 +115,7 @@ extension ShardMachine {
             fingerprint: fingerprint.recorded, outcome: CommandResult(json: []), recordedAt: wall, age: details.age)
         var context = Context(
             entity: command.entity, revision: revision, now: Moment(wall), caller: command.caller,
-            request: command.request, salt: salt)
+            request: command.request, salt: salt, span: command.traceparent)
         context.isOwn = command.work != nil
         let decided: Decided
         if let expected = command.expectedRevision, expected != revision {
@@ -168,7 +171,9 @@ extension ShardMachine {
         else { return }
         _ = value.decide(
             command: command.name, payload: command.payload,
-            in: Context(entity: command.entity, revision: 0, now: Moment(clock.now), caller: command.caller))
+            in: Context(
+                entity: command.entity, revision: 0, now: Moment(clock.now), caller: command.caller,
+                span: command.traceparent))
     }
 
     /// The index through which the log must be committed before an answer from the slot's newest state may be sent.

@@ -16,6 +16,8 @@ final class ClusterLoop: CallCarrier {
         let address: NetworkAddress
         var connection: ClientConnection?
         var isOpen = false
+        /// The wire protocol's version, while it is open.
+        var version: UInt16 = 0
         @exclusivity(unchecked) var frame = ByteWriter(reserving: 0)
         /// Frames have been queued since the last flush.
         var hasQueued = false
@@ -101,8 +103,9 @@ final class ClusterLoop: CallCarrier {
             to: link.address, hello: Hello(role: .client, identity: .client(of: map?.cluster)), loop: loop,
             settings: settings, logger: logger)
         link.connection = connection
-        connection.onOpen = { [self] _ in
+        connection.onOpen = { [self] welcome in
             link.isOpen = true
+            link.version = welcome.version
             link.isDoubtful = false
             link.backoff.reset()
             if map == nil { refresh() }
@@ -134,7 +137,7 @@ final class ClusterLoop: CallCarrier {
     // MARK: Requests
 
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
-        guard let link = choose(request, shard) else { return false }
+        guard let link = choose(request, shard), let request = request.spoken(in: link.version) else { return false }
         // The frame and another request of the largest size would exceed the limit.
         if link.frame.count + request.bytesMax > settings.clientFrameBytesMax { close(frameOf: link) }
         link.frame.write(correlation)

@@ -1,5 +1,5 @@
 internal import HoldfastEntities
-internal import HoldfastPrimitives
+package import HoldfastPrimitives
 package import HoldfastProtocol
 public import Tracing
 
@@ -8,11 +8,11 @@ public import Tracing
 /// Costs nothing unless a tracer was bootstrapped before the node or client was created.
 package enum RequestTrace {
     package static func span(
-        _ request: Request, _ tracer: any Tracer, _ body: () async -> Response
+        _ request: Request, _ tracer: any Tracer, _ body: (Request) async -> Response
     ) async -> Response {
         await tracer.withAnySpan(name(request), ofKind: .client) { span in
             span.attributes.set("holdfast.request", value: .string(kind(request)))
-            let response = await body()
+            let response = await body(request.traced(by: tracer.traceparent(of: span.context) ?? request.traceparent))
             describe(response, on: span)
             return response
         }
@@ -52,6 +52,30 @@ package enum RequestTrace {
             span.setStatus(SpanStatus(code: .error, message: failure.failure.code.rawValue))
         }
     }
+}
+
+extension Tracer {
+    /// Nil if the tracer does not speak W3C Trace Context.
+    package func traceparent(of context: InstrumentationContext) -> Traceparent? {
+        var parent: Traceparent?
+        inject(context, into: &parent, using: TraceparentField())
+        return parent
+    }
+
+    package func context(of parent: Traceparent) -> InstrumentationContext {
+        var context = InstrumentationContext.topLevel
+        extract(parent, into: &context, using: TraceparentField())
+        return context
+    }
+}
+
+/// Carries `traceparent` and drops a tracer's other fields.
+private struct TraceparentField: Injector, Extractor {
+    func inject(_ value: String, forKey key: String, into parent: inout Traceparent?) {
+        if key == "traceparent" { parent = Traceparent(value) }
+    }
+
+    func extract(key: String, from parent: Traceparent?) -> String? { key == "traceparent" ? parent?.description : nil }
 }
 
 /// The tracer that the program has bootstrapped (`InstrumentationSystem.bootstrap`); nil without one.

@@ -210,7 +210,7 @@ public final class Node: ClusterAccess, Service {
 
     public func perform(_ request: Request, timeout: Duration) async -> Response {
         guard let tracer = configuration.tracer else { return await untraced(request, timeout: timeout) }
-        return await RequestTrace.span(request, tracer) { await untraced(request, timeout: timeout) }
+        return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout) }
     }
 
     private func untraced(_ request: Request, timeout: Duration) async -> Response {

@@ -83,6 +83,7 @@ extension Engine {
             }
             count(failure)
         }
+        traces?.answered(origin, response)
         switch origin.caller {
         case .none: return
         case .announcement: return announced(response)

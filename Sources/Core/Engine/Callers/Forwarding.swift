@@ -140,7 +140,12 @@ extension Engine {
             Forwarded(
                 origin: pending.origin, to: target, group: group, request: pending.request, hops: pending.hops,
                 arrived: pending.arrived))
-        post(.forward(id: id, hops: pending.hops + 1, crashGuard.marked(pending.request, now: now)), to: target)
+        var request = crashGuard.marked(pending.request, now: now)
+        if let parent = request.traceparent {
+            let span = traces?.startUntilAnswer("forward", of: pending) ?? parent
+            request = request.traced(by: peers[target]?.version ?? 0 >= FormatVersion.third ? span : nil)
+        }
+        post(.forward(id: id, hops: pending.hops + 1, request), to: target)
     }
 
     private func target(for group: GroupID) -> NodeID? {

@@ -95,10 +95,12 @@ extension Engine {
         if pending.trial == .none, mayHaveRun(Execution(command), in: replica, isLocal: false) {
             request.isDoubtful = true
         }
+        let span = command.traceparent.flatMap { traces?.start("decide", $0) }
         crashGuard.willRun(command)
         let submission = replica.shard!.submit(
             request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
         crashGuard.didRun(submission.isDecision && pending.trial != .fatal)
+        span?.end(nil)
         switch submission {
         case .propose where disk.isImpaired && !settings.broken.contains(.ignoreFullDisk):
             respond(to: pending.origin, .failed(disk.failure))
@@ -107,6 +109,9 @@ extension Engine {
             case .appended(let index, let term):
                 replica.shard!.proposed(record, at: index, term: term)
                 replica.callers.wait(forEntry: index, term, pending)
+                if let traces, let commit = traces.startUntilAnswer("commit", of: pending) {
+                    disk.after.spans.append(traces.start("flush", commit))
+                }
                 touch(replica)
             case .overloaded: respond(to: pending.origin, .failed(.overloaded))
             case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
@@ -153,7 +158,7 @@ extension Engine {
         return CommandRequest(
             entity: command.entity, name: command.name, payload: command.payload, request: command.request,
             attempt: wasRunning ? .afterLoss : command.attempt, expectedRevision: command.expectedRevision,
-            caller: command.caller)
+            caller: command.caller, traceparent: command.traceparent)
     }
 
     private func response(_ answer: Answer, in replica: Replica) -> Response {

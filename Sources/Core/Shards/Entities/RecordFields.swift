@@ -181,6 +181,7 @@ enum RecordedOutcome {
 /// The JSON in `EntryRecord.Details.metadata`.
 struct RecordMetadata: Codable {
     var caller: String?
+    var traceparent: String?
 }
 
 extension EntryRecord {

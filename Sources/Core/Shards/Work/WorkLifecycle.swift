@@ -120,8 +120,9 @@ extension ShardMachine {
                 proposal.actions.append(nextRun(of: id, besides: proposal.actions) ?? .done([id]))
             }
         }
-        if let caller = command.caller {
-            record.details!.metadata = try write(RecordMetadata(caller: caller), JSONCoder(), as: "the caller's name")
+        if command.caller != nil || command.traceparent != nil {
+            let metadata = RecordMetadata(caller: command.caller, traceparent: command.traceparent?.description)
+            record.details!.metadata = try write(metadata, JSONCoder(), as: "the caller's name")
         }
         guard !proposal.actions.isEmpty else { return }
         if command.work == nil, work.items.count >= settings.workMax,

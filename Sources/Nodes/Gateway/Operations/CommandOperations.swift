@@ -50,9 +50,10 @@ private func command(_ request: APIRequest) async throws -> Answer {
     try EntityID.validate(target.id)
     let key = try idempotencyKey(request.fields)
     let revision = try expectedRevision(request.fields)
-    let command = EntityCommand(
+    var command = EntityCommand(
         kind: target.kind, entity: target.id, name: target.name, payload: try await request.body(), request: key,
         expectedRevision: revision, caller: request.caller?.name)
+    command.traceparent = request.fields[.traceparent].flatMap(Traceparent.init)
     switch CommandResponse(await request.loop.perform(.command(command)), kind: target.kind) {
     case .replied(let receipt): return Answer(type: "application/json", json(of: receipt))
     case .refused(let json, let message):

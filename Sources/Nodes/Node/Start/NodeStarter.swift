@@ -355,6 +355,7 @@ struct NodeStarter: Sendable {
                     EngineOutputs.PeerAddress(node: $0.id, address: $0.address.description)
                 })
         }
+        engine.traces = configuration.tracer.map { Traces($0, node: engine.node) }
         let shell = NodeLoop(
             loop: loop, engine: engine, journal: journal, logger: configuration.logger, watchdog: watchdog)
         shell.effects = configuration.effects
