@@ -10,10 +10,11 @@ import Foundation
 struct FixedWork {
     static func main() throws {
         let arguments = CommandLine.arguments
+        if arguments.dropFirst() == ["states"] { return try LargeStates.run() }
         guard arguments.count == 6, let commands = Int(arguments[2]), let reads = Int(arguments[3]),
             let transfers = Int(arguments[4]), let sales = Int(arguments[5])
         else {
-            fatalError("usage: FixedWork FOLDER COMMANDS READS TRANSFERS SALES")
+            fatalError("usage: FixedWork FOLDER COMMANDS READS TRANSFERS SALES, or FixedWork states")
         }
         let folder = arguments[1]
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
