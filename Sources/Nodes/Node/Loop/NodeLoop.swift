@@ -9,7 +9,6 @@ internal import HoldfastShards
 internal import HoldfastTransport
 internal import Logging
 internal import NIOCore
-internal import Tracing
 
 /// A node's engine with its disk and network, on one event loop.
 ///
@@ -471,18 +470,5 @@ extension Engine {
     func meet(_ identity: Identity) {
         guard identity.cluster == cluster, let peer = identity.node, !identity.address.isEmpty else { return }
         meet(peer, at: identity.address, starts: identity.starts)
-    }
-}
-
-extension Traces {
-    convenience init(_ tracer: any Tracer, node: NodeID) {
-        self.init { name, parent in
-            let span = tracer.startAnySpan(name, context: tracer.context(of: parent))
-            span.attributes.set("holdfast.node", value: .int64(Int64(node.rawValue)))
-            return TraceSpan(traceparent: tracer.traceparent(of: span.context)) { failure in
-                if let failure { span.setStatus(SpanStatus(code: .error, message: failure)) }
-                span.end()
-            }
-        }
     }
 }
