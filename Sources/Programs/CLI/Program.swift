@@ -18,6 +18,8 @@ package struct Program: Sendable {
     package var readModels: (any ReadModelSet)?
     /// Services that run beside its node while that serves.
     package var services: @Sendable (Node) async throws -> [any Service]
+    /// Its own HTTP operations.
+    package var routes: [HTTPRoute] = []
     /// Additional commands.
     package var commands: [any ProgramCommand.Type] = []
     /// Changes the configuration from options and variables.

@@ -154,7 +154,8 @@ private func describeAPI(_ request: APIRequest) async -> Answer {
     let kinds = await request.backend.runningKinds().filter {
         !StableName.isReserved($0.name) && request.limits.allows(kind: $0.name)
     }
-    return Answer(type: "application/json", APIDescription(kinds: kinds).json.serialized())
+    let routes = request.responder.application.operations.filter { $0.role == nil || request.limits.isEmpty }
+    return Answer(type: "application/json", APIDescription(kinds: kinds, application: routes).json.serialized())
 }
 
 /// The page has no data and no external resources. It asks the user for a token.
