@@ -34,7 +34,9 @@ public struct HoldfastProgram: Sendable {
     ///     start of a cluster.
     ///   - effects: the handlers of the entities' effects.
     ///   - readModels: tables that follow the entities' events; `ReadModels` of the product `HoldfastReadModels`.
-    ///   - services: further services in each node's service group; called once the node serves. When the node must
+    ///   - routes: the application's own HTTP operations, which a node serves on `--http`, also without a majority.
+    ///   - services: further services in each node's service group; called once the node serves. The node prints
+    ///     `ready` when it has started them, so do here what must be done before that. When the node must
     ///     stop, they are stopped first, in reverse order, and have five seconds in all. Then the node transfers its
     ///     shards, and cancels services that still run. A service that throws stops the node; one that returns is done.
     ///   - configure: changes a node's configuration after its options and variables, for example its logger, which
@@ -44,7 +46,7 @@ public struct HoldfastProgram: Sendable {
     /// `run`. Logging and tracing are not bootstrapped.
     public init(
         name: String, kinds: [any Entity.Type], effects: EffectHandlers = EffectHandlers(),
-        readModels: (any ReadModelSet)? = nil,
+        readModels: (any ReadModelSet)? = nil, routes: [HTTPRoute] = [],
         services: @escaping @Sendable (Node) async throws -> [any Service] = { _ in [] },
         configure: @escaping @Sendable (inout NodeConfiguration) -> Void = { _ in }
     ) {
@@ -53,6 +55,7 @@ public struct HoldfastProgram: Sendable {
         program = Program(
             name: name, kinds: kinds, effects: effects, readModels: readModels, services: services, configure: configure
         )
+        program.routes = routes
     }
 
     /// The same with commands of its own. For the examples' demo and crash test; not API, as the parser of commands

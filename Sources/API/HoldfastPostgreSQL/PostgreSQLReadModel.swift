@@ -95,6 +95,7 @@ extension ErasedID {
 ///
 /// Needs libpq 14 or later at run time (`apt-get install libpq5`), and a database role that may create schemas.
 public final class PostgreSQLReadModel: Service {
+    fileprivate let name: String
     private let reader: SchemaReader
     private let keeper: ModelKeeper<SchemaHome>
 
@@ -110,6 +111,7 @@ public final class PostgreSQLReadModel: Service {
     ) throws(Failure) {
         if let flaw = projection.flaw { throw Failure(.malformed, flaw) }
         _ = try LibPQ.shared.get()
+        name = projection.name
         reader = SchemaReader(schema: projection.name, address: address)
         keeper = ModelKeeper(
             SchemaHome(address: address, projection: projection), name: projection.name, version: projection.version,
@@ -132,6 +134,14 @@ public final class PostgreSQLReadModel: Service {
     /// - Throws: `.timedOut`; `.malformed` for a receipt of a kind that the projection does not follow.
     public func wait<Reply>(for receipt: Receipt<Reply>, timeout: Duration = .seconds(10)) async throws {
         try await keeper.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
+    }
+}
+
+extension HTTPRoute.Request {
+    /// The read model of a projection, to read it or wait for it.
+    /// - Throws: if it is not among the program's `readModels`.
+    public func readModel(_ projection: PostgreSQLProjection) throws -> PostgreSQLReadModel {
+        try readModel(projection.name, by: \.name)
     }
 }
 

@@ -23,6 +23,7 @@ internal import Synchronization
 public final class ReadModel: Service {
     /// The path of the SQLite file.
     public let path: String
+    fileprivate let name: String
     private let keeper: ModelKeeper<ModelFolder>
     private let reader = Mutex<(queue: DatabaseQueue, identity: FileIdentity)?>(nil)
 
@@ -33,6 +34,7 @@ public final class ReadModel: Service {
         logger: Logger = Logger(label: "holdfast.read-model")
     ) throws(Failure) {
         if let flaw = RowSource.flaw(of: projection.name, projection.sources) { throw Failure(.malformed, flaw) }
+        name = projection.name
         path = "\(folder)/\(projection.name).db"
         keeper = ModelKeeper(
             ModelFolder(path: path, projection: projection), name: projection.name, version: projection.version,
@@ -72,6 +74,12 @@ public final class ReadModel: Service {
     public func wait<Reply>(for receipt: Receipt<Reply>, timeout: Duration = .seconds(10)) async throws {
         try await keeper.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
     }
+}
+
+extension HTTPRoute.Request {
+    /// The read model of a projection, to read it or wait for it.
+    /// - Throws: if it is not among the program's `readModels`.
+    public func readModel(_ projection: Projection) throws -> ReadModel { try readModel(projection.name, by: \.name) }
 }
 
 /// Read models that a program keeps up to date beside its nodes, and operates with `projection list`, `rebuild` and

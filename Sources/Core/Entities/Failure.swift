@@ -53,6 +53,10 @@ extension Failure.Code {
     public static let revisionMismatch = Self("revision-mismatch")
     /// The expression of a list is not valid SQLite, or not allowed.
     public static let badExpression = Self("bad-expression")
+    /// An entity's events before some revision have been trimmed or erased.
+    public static let historyTrimmed = Self("history-trimmed")
+    /// The entity has not reached that revision.
+    public static let unknownRevision = Self("unknown-revision")
     /// Events after the position of a feed have been trimmed.
     public static let positionGone = Self("position-gone")
     /// The position of a feed belongs to another cluster or kind, or to a history from before a restore.

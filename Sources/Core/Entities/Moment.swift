@@ -36,7 +36,26 @@ public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConve
     public var description: String { "\(milliseconds) ms after 1970" }
 }
 
+// Disfavored, so that functions of the same names in an application or its libraries win.
 extension Duration {
+    /// So many times 60 seconds.
+    @_disfavoredOverload
+    public static func minutes(_ count: some BinaryInteger) -> Duration { seconds(count, times: 60) }
+
+    /// So many times 60 minutes.
+    @_disfavoredOverload
+    public static func hours(_ count: some BinaryInteger) -> Duration { seconds(count, times: 3_600) }
+
+    /// So many times 24 hours, whatever the clocks do. For a time of day, use a cron expression.
+    @_disfavoredOverload
+    public static func days(_ count: some BinaryInteger) -> Duration { seconds(count, times: 86_400) }
+
+    /// Saturates, as the count may come from a command.
+    private static func seconds(_ count: some BinaryInteger, times unit: Int64) -> Duration {
+        let (product, isOverflow) = Int64(clamping: count).multipliedReportingOverflow(by: unit)
+        return .seconds(isOverflow ? (count < 0 ? Int64.min : .max) : product)
+    }
+
     /// Saturates.
     package var wholeMilliseconds: Int64 {
         let (whole, isOverflow) = components.seconds.multipliedReportingOverflow(by: 1_000)

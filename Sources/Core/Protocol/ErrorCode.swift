@@ -33,7 +33,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("already-founded", 409, [65], "The cluster exists: start the node with --seed."),
         ErrorCode(
             "bad-expression", 400, [64],
-            "The condition of a list is not an SQLite expression, or uses a forbidden feature."),
+            "A list's `where` or `select` is not an SQLite expression, or uses a forbidden feature."),
         ErrorCode(
             "blind-spot crash-test crash-test-failed demo disk mutation-missed no-mutations process rule-broken sqlite",
             nil,
@@ -64,7 +64,7 @@ package struct ErrorCode: Sendable {
             "foreign-origin", 403, [], "A page of another site may not send commands: see the setting http-origins."),
         ErrorCode("format-holdout", 409, [65], "A member is away or runs an older program: upgrade it first."),
         ErrorCode("full", nil, [74, 69], "The disk has less free space than its reserve: free space."),
-        ErrorCode("history-trimmed", 410, [], "The events before that revision are no longer kept."),
+        ErrorCode("history-trimmed", 410, [66], "The events before that revision are no longer kept."),
         ErrorCode("in-use", nil, [69], "Another process has the folder or journal open."),
         ErrorCode("join", nil, [69], "No seed answered, or it refused the node."),
         ErrorCode("journal", nil, [74], "The journal cannot be used, or its disk failed."),
@@ -122,6 +122,8 @@ package struct ErrorCode: Sendable {
         ErrorCode("replication-out-of-range", 400, [64], "A kind cannot have so many replicas."),
         ErrorCode("request-id-conflict", 409, [65], "The request id was used for another command: take a new one."),
         ErrorCode("revision-mismatch", 412, [65], "The entity is at another revision: read it and decide again."),
+        ErrorCode(
+            "route-failed", 500, [], "The application's own route failed: see the log. Commands may have taken effect."),
         ErrorCode("running", nil, [65], "A node is running on the original of this copied folder."),
         ErrorCode(
             "session-expired", 503, [69],
@@ -149,7 +151,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("unknown-member", 400, [64], "The command has a member that the node's program does not know."),
         ErrorCode("unknown-node", 404, [66], "The cluster has no such node."),
         ErrorCode("unknown-query", 404, [66], "The kind has no such query."),
-        ErrorCode("unknown-revision", 404, [], "The entity has not reached that revision."),
+        ErrorCode("unknown-revision", 404, [66], "The entity has not reached that revision."),
         ErrorCode("unknown-shard", 404, [66], "There is no such shard."),
         ErrorCode(
             "unreadable-reply", 500, [69],

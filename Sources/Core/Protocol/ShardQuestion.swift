@@ -55,7 +55,8 @@ public struct EntitySelection: Hashable, Sendable {
     public var after: [UInt8]
     /// Only ids that begin with these bytes.
     public var prefix: [UInt8]
-    /// An SQLite expression over `id`, `revision` and `state`; empty for all.
+    /// An SQLite expression over `id`, `revision` and `state`; empty for all. A zero byte and a second expression may
+    /// follow, whose value replaces each state. Nodes of release 0.2 forward that, and refuse it as owners.
     public var condition: String
     /// The most entities; a page may have fewer.
     public var limit: UInt32
@@ -73,6 +74,16 @@ public struct EntitySelection: Hashable, Sendable {
     public static let pageBytesMax = 512 << 10
     /// The longest condition, in bytes.
     public static let conditionBytesMax = 1_024
+
+    /// The parts of `condition`; `select` is empty for whole states.
+    package var expressions: (where: String, select: String) {
+        get {
+            let parts = condition.utf8.split(separator: 0, maxSplits: 1, omittingEmptySubsequences: false)
+                .map { String(decoding: $0, as: UTF8.self) }
+            return (parts[0], parts.count > 1 ? parts[1] : "")
+        }
+        set { condition = newValue.where + (newValue.select.isEmpty ? "" : "\0" + newValue.select) }
+    }
 
     package func takes(_ entity: [UInt8]) -> Bool {
         (prefix.isEmpty || entity.starts(with: prefix)) && (after.isEmpty || after.lexicographicallyPrecedes(entity))

@@ -21,8 +21,53 @@ public struct EntityList<E: Entity>: Sendable {
     public var next: String?
 }
 
+/// Selected parts of some entities' states, and where to go on.
+public struct SelectedList<Value: Sendable>: Sendable {
+    /// One entity.
+    public struct Item: Sendable {
+        /// The entity's id.
+        public var id: String
+        /// How many events it has had.
+        public var revision: UInt64
+        /// What was selected from the state; nil for an entity that the node's program cannot read.
+        public var state: Value?
+    }
+
+    /// By shard, and in a shard by the bytes of their ids.
+    public var items: [Item]
+    /// What `after` of the next page takes; nil if there are no more.
+    public var next: String?
+}
+
+extension SelectedList: Encodable where Value: Encodable {}
+extension SelectedList.Item: Encodable where Value: Encodable {}
+
 extension EntityCollection {
-    /// Lists entities.
+    /// All entities that match, fetched page by page as by ``list(prefix:where:limit:after:)``.
+    ///
+    /// ```swift
+    /// for try await account in accounts.all(where: "state->>'balance' < 10") { print(account.id) }
+    /// ```
+    public func all(prefix: String = "", where condition: String = "")
+        -> some AsyncSequence<EntityList<E>.Item, any Error> & Sendable
+    {
+        all(select: "", as: E.self, prefix: prefix, where: condition).map {
+            EntityList<E>.Item(id: $0.id, revision: $0.revision, state: $0.state)
+        }
+    }
+
+    /// Parts of the states of all entities that match; see ``list(select:as:prefix:where:limit:after:)``.
+    public func all<Value: Decodable & Sendable>(
+        select: String, as type: Value.Type, prefix: String = "", where condition: String = ""
+    ) -> some AsyncSequence<SelectedList<Value>.Item, any Error> & Sendable {
+        PagedSequence(cursor: ListCursor.start.description) { cursor in
+            let page = try await list(
+                select: select, as: type, prefix: prefix, where: condition, limit: 1_024, after: cursor)
+            return (page.items, page.next)
+        }
+    }
+
+    /// Lists a page of entities.
     ///
     /// ```swift
     /// var page = try await accounts.list(where: "state->>'balance' < 10")
@@ -38,19 +83,33 @@ extension EntityCollection {
     public func list(
         prefix: String = "", where condition: String = "", limit: Int = 100, after cursor: String? = nil
     ) async throws(Failure) -> EntityList<E> {
+        let page = try await list(select: "", as: E.self, prefix: prefix, where: condition, limit: limit, after: cursor)
+        return EntityList(
+            items: page.items.map { EntityList<E>.Item(id: $0.id, revision: $0.revision, state: $0.state) },
+            next: page.next)
+    }
+
+    /// Like ``list(prefix:where:limit:after:)``, but the shards' owners send only a part of each state.
+    /// - Parameter select: names of stored members, as in `title,free`, which give an object; or an SQLite expression,
+    ///   as in `json_array_length(state, '$.tickets')`.
+    public func list<Value: Decodable & Sendable>(
+        select: String, as type: Value.Type, prefix: String = "", where condition: String = "", limit: Int = 100,
+        after cursor: String? = nil
+    ) async throws(Failure) -> SelectedList<Value> {
         let page = try await questions().list(
-            ListQuery(prefix: prefix, condition: condition, after: cursor), limit: min(max(limit, 1), 1_024))
-        var items: [EntityList<E>.Item] = []
+            ListQuery(prefix: prefix, condition: condition, select: select, after: cursor),
+            limit: min(max(limit, 1), 1_024))
+        var items: [SelectedList<Value>.Item] = []
         for entity in page.entities {
             do throws(JSONError) {
-                let state = try entity.state.map { (text) throws(JSONError) in try JSON.decode(E.self, from: text.bytes)
-                }
-                items.append(EntityList<E>.Item(id: entity.id, revision: entity.revision, state: state))
+                let state = try entity.state.map { (text) throws(JSONError) in try JSON.decode(type, from: text.bytes) }
+                items.append(SelectedList<Value>.Item(id: entity.id, revision: entity.revision, state: state))
             } catch {
-                throw Failure(.unreadableReply, "the state of “\(entity.id)” is not a \(E.self): \(error)")
+                let what = select.isEmpty ? "the state of" : "what `select` gives for"
+                throw Failure(.unreadableReply, "\(what) “\(entity.id)” is not a \(type): \(error)")
             }
         }
-        return EntityList(items: items, next: page.next)
+        return SelectedList(items: items, next: page.next)
     }
 
     func questions() async throws(Failure) -> KindQuestions {
@@ -59,15 +118,38 @@ extension EntityCollection {
     }
 }
 
+/// The elements of pages that are fetched on demand. A cancelled task gets an error, so that it cannot take a part for
+/// the whole.
+struct PagedSequence<Element: Sendable, Cursor: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendable {
+    /// Nil after the last page, or an error.
+    var cursor: Cursor?
+    var rest: ArraySlice<Element> = []
+    let fetch: @Sendable (Cursor) async throws -> (page: [Element], next: Cursor?)
+
+    func makeAsyncIterator() -> Self { self }
+
+    mutating func next() async throws -> Element? {
+        while rest.isEmpty, let start = cursor.take() {
+            try Task.checkCancellation()
+            let (page, next) = try await fetch(start)
+            (rest, cursor) = (page[...], next)
+        }
+        return rest.popFirst()
+    }
+}
+
 /// Selects entities of a kind.
 package struct ListQuery: Sendable {
     package var prefix: String
     /// An SQLite expression over `id`, `revision` and `state`; empty: all.
     package var condition: String
+    /// Members, or an expression, to return in place of each state; empty: the whole state.
+    package var select: String
     /// The end of the last page.
     package var after: String?
 
-    package init(prefix: String = "", condition: String = "", after: String? = nil) {
+    package init(prefix: String = "", condition: String = "", select: String = "", after: String? = nil) {
+        self.select = select
         self.prefix = prefix
         self.condition = condition
         self.after = after
@@ -86,20 +168,29 @@ extension KindQuestions {
     ///
     /// If few entities match, a page may have fewer than `limit`, or none, and still not be the last: see `next`.
     package func list(_ wish: ListQuery, limit: Int) async throws(Failure) -> ListPage {
+        guard !(wish.condition + wish.select).utf8.contains(0) else {
+            throw Failure(.badExpression, "the expression cannot be used: it has a zero byte in it")
+        }
         var place =
             try wish.after.map { (text) throws(Failure) in try ListCursor(text, shards: shards) }
-            ?? ListCursor(shard: 0, id: [])
+            ?? .start
         let end = ContinuousClock.now + Self.pageTime
         var page = ListPage()
         var bytes = 0
         var last = place
         while place.shard < shards {
-            var selection = EntitySelection(
-                after: place.id, prefix: Array(wish.prefix.utf8), condition: wish.condition, limit: 0)
+            var selection = EntitySelection(after: place.id, prefix: Array(wish.prefix.utf8), limit: 0)
+            selection.expressions = (wish.condition, wish.select)
             // One more than wanted, to know whether there are more.
             selection.limit = UInt32(clamping: limit - page.entities.count + 1)
             let found: EntityPage
             do throws(Failure) { found = try await entities(in: place.shard, selection) } catch {
+                // Release 0.2 takes both expressions for one.
+                if error.code == .badExpression, error.message.contains("it has a zero byte") {
+                    throw Failure(
+                        .badExpression,
+                        "the owner of \(kind)/\(place.shard) runs release 0.2, which has no `select`: upgrade it first")
+                }
                 // Return what has been found; the next page reports the error.
                 guard !page.entities.isEmpty, error.code != .badExpression else { throw error }
                 page.next = place.description
@@ -135,6 +226,7 @@ private struct ListCursor: CustomStringConvertible {
     var shard: Int
     var id: [UInt8]
 
+    static let start = ListCursor(shard: 0, id: [])
     private static let version: UInt8 = 1
 
     init(shard: Int, id: [UInt8]) {

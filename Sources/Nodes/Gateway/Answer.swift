@@ -94,10 +94,14 @@ struct GatewayError: Error, Sendable {
         GatewayError(.contentTooLarge, "too-large", "the body has more than \(bytesMax) bytes").closingConnection()
     }
 
-    static func trimmed(before first: UInt64) -> GatewayError {
-        GatewayError(
-            .gone, "history-trimmed",
-            "the events before revision \(first) are no longer kept on the node that was asked")
+    static func refused(_ message: String, json: [UInt8]?) -> GatewayError {
+        var error = GatewayError(.unprocessableContent, "refused", message)
+        error.refusal = json.map(JSONText.init(checked:))
+        return error
+    }
+
+    static func outcomeUnknown(_ message: String) -> GatewayError {
+        GatewayError(.gatewayTimeout, "outcome-unknown", message)
     }
 
     static let tooManyStreams = overloaded("the node has reached its limit of event streams; try another node")

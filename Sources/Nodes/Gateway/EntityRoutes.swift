@@ -25,7 +25,8 @@ internal import ServiceLifecycle
 /// ```
 ///
 /// `/healthz`, `/readyz`, `/metrics`, `/openapi.json` and the dashboard at `/` can be routed in the same way.
-/// Applications without a web server use `Gateway`.
+/// A server among the `services` of `HoldfastProgram` starts only once the node has a majority, so keep `--http` for
+/// health checks. Applications without a web server use `HoldfastProgram(routes:)` or `Gateway`.
 public final class EntityRoutes: Sendable {
     private let responder: Responder
     private let loop: GatewayLoop
@@ -33,12 +34,13 @@ public final class EntityRoutes: Sendable {
 
     /// - Parameter configuration: its address and connection settings are ignored, as the application's server has its
     ///   own. Without `tokensFile`, every request that the server passes on is allowed.
-    /// - Throws: `NodeError.configuration` for an invalid file of tokens.
+    /// - Throws: `NodeError.configuration` for an invalid route or file of tokens.
     public init(
         node: Node, configuration: GatewayConfiguration = GatewayConfiguration(address: "127.0.0.1:0")
     ) throws(NodeError) {
         responder = Responder(
-            node, configuration, access: try GatewayPort.access(configuration), security: node.security,
+            node, configuration, access: try GatewayPort.access(configuration),
+            application: try ApplicationRoutes(configuration.routes), security: node.security,
             isLoopbackOnly: false)
         loop = GatewayLoop(MultiThreadedEventLoopGroup.singleton.next(), responder)
         ticking = Task { [responder] in await responder.tick() }
@@ -53,7 +55,7 @@ public final class EntityRoutes: Sendable {
     ///   - body: the whole body.
     public func answer(to request: HTTPRequest, body: [UInt8] = []) async -> Response {
         let bytesMax = responder.configuration.bodyBytesMax
-        guard responder.requests.acquire(isLimited: Responder.isLimited(request.method, request.path ?? "")) else {
+        guard responder.requests.acquire(isLimited: responder.isLimited(request.method, request.path ?? "")) else {
             let refusal = responder.refusal(.tooManyRequests(responder.requests.limit), of: request.headerFields)
             return Response(refusal, to: request)
         }

@@ -21,7 +21,7 @@ public final class Gateway: Service {
 
     /// Uses TLS with the node's own certificate, if the node has one.
     ///
-    /// - Throws: `NodeError.configuration` for an invalid address.
+    /// - Throws: `NodeError.configuration` for an invalid address, route or file of tokens.
     public convenience init(node: Node, configuration: GatewayConfiguration) throws(NodeError) {
         self.init(node: node, entrance: try GatewayPort(unreserved: configuration))
     }
@@ -34,7 +34,7 @@ public final class Gateway: Service {
         let configuration = entrance.configuration
         self.entrance = entrance
         responder = Responder(
-            backend, configuration, access: entrance.access, security: security,
+            backend, configuration, access: entrance.access, application: entrance.application, security: security,
             isLoopbackOnly: entrance.listen.isLoopback && entrance.access == nil && security == nil
                 && !configuration.isInsecureAllowed)
     }

@@ -41,6 +41,8 @@ public struct GatewayConfiguration: Sendable {
     public var origins: Set<String> = []
     /// The read models of this process, whose progress HTTP shows.
     public var readModels: (any ReadModelSet)?
+    /// The application's own operations.
+    public var routes: [HTTPRoute] = []
     /// The application's own metrics, added to `/metrics`.
     package var telemetry: TelemetryRegistry?
     public var logger = Logger(label: "holdfast.gateway")
@@ -52,7 +54,7 @@ public struct GatewayConfiguration: Sendable {
     }
 }
 
-/// A gateway's port and tokens.
+/// A gateway's port, tokens and routes.
 ///
 /// Created before the node, so that a node that cannot serve HTTP does not join a cluster first.
 package struct GatewayPort: Sendable {
@@ -60,6 +62,7 @@ package struct GatewayPort: Sendable {
     let listen: NetworkAddress
     /// Nil if the port needs no tokens.
     let access: AccessList?
+    let application: ApplicationRoutes
     /// Nil if the port is only opened when the gateway runs.
     private(set) var reservation: PortReservation?
 
@@ -80,6 +83,7 @@ package struct GatewayPort: Sendable {
             throw NodeError(.configuration, "the address for HTTP cannot be used: \(error.message)")
         }
         access = try Self.access(configuration)
+        application = try ApplicationRoutes(configuration.routes)
     }
 
     static func access(_ configuration: GatewayConfiguration) throws(NodeError) -> AccessList? {

@@ -14,6 +14,7 @@ final class Responder: Sendable {
     let access: AccessList?
     /// Nil without TLS.
     let security: TransportSecurity?
+    let application: ApplicationRoutes
     let kinds: KindNames
     let connections = OpenConnections()
     /// Watches whether this process can accept more connections.
@@ -32,18 +33,21 @@ final class Responder: Sendable {
     /// - Parameter isLoopbackOnly: whether only the loopback address protects it, without tokens or client certificates.
     init(
         _ backend: any GatewayBackend, _ configuration: GatewayConfiguration, access: AccessList?,
-        security: TransportSecurity?, isLoopbackOnly: Bool
+        application: ApplicationRoutes, security: TransportSecurity?, isLoopbackOnly: Bool
     ) {
         self.backend = backend
         self.configuration = configuration
         self.access = access
+        self.application = application
         self.security = security
         kinds = KindNames(backend)
         requests = Quota(configuration.requestsMax)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
         shards = ShardQuota(configuration.requestsMax, backend)
-        browsers = BrowserPolicy(origins: configuration.origins, checksHost: isLoopbackOnly)
+        browsers = BrowserPolicy(
+            origins: configuration.origins, methods: (HTTPOperation.all + application.operations).allowedMethods,
+            checksHost: isLoopbackOnly)
     }
 
     /// How often the file of tokens is checked. A revoked token works for at most five seconds.
@@ -62,8 +66,8 @@ final class Responder: Sendable {
 
     /// Whether a request is refused beyond `requestsMax`. Operators and probes must get through, and so must preflight
     /// requests, as a page cannot see why its browser's preflight failed.
-    static func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
-        method != .options && target.utf8.starts(with: "/v1/entities/".utf8)
+    func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
+        method != .options && (target.utf8.starts(with: "/v1/entities/".utf8) || application.serves(target))
     }
 
     // MARK: Answers
@@ -118,10 +122,10 @@ final class Responder: Sendable {
         var label = "none"
         do {
             if head.method == .options, head.path == "*" {
-                return (try Self.otherMethod(.options, than: HTTPOperation.all), label)
+                return (try Self.otherMethod(.options, than: HTTPOperation.all + application.operations), label)
             }
             try Self.checkImplemented(head.method)
-            let target = try RequestTarget(head.path ?? "/")
+            let target = try RequestTarget(head.path ?? "/", or: application.routes)
             let names = target.name.isEmpty ? KindNames.Names() : await kinds.names(of: target.kind)
             let operations = target.route.operations(named: target.name, names)
             let method = head.method == .head ? .get : head.method

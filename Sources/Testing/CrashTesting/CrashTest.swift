@@ -300,7 +300,7 @@ extension ShardWork {
     fileprivate var isShort: Bool {
         guard let due else { return true }
         let (span, isFar) = due.subtractingReportingOverflow(since)
-        return every == nil && !isFar && span < 60_000
+        return every == nil && cron == nil && !isFar && span < 60_000
     }
 
     fileprivate var summary: String {

@@ -4,6 +4,8 @@ internal import HTTPTypes
 /// standard, the CORS protocol).
 struct BrowserPolicy: Sendable {
     let origins: Set<String>
+    /// The methods of all operations.
+    let methods: String
     /// Not needed with tokens or client certificates, which another site's page does not have.
     let checksHost: Bool
 
@@ -41,7 +43,7 @@ struct BrowserPolicy: Sendable {
         return Answer(
             status: .noContent,
             fields: [
-                .accessControlAllowMethods: HTTPOperation.all.allowedMethods,
+                .accessControlAllowMethods: methods,
                 .accessControlAllowHeaders:
                     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Traceparent, "
                     + "Tracestate, X-Request-ID",

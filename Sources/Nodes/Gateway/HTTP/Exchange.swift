@@ -33,7 +33,7 @@ struct Exchange {
         isHTTP10 = head.isHTTP10
         keepsAlive = head.keepsAlive
         expectsContinue = head.expectsContinue
-        isLimited = Responder.isLimited(head.method, head.target)
+        isLimited = responder.isLimited(head.method, head.target)
     }
 
     /// For a head that is invalid after these fields. The error response is the connection's last answer.

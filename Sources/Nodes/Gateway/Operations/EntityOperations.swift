@@ -11,10 +11,10 @@ extension HTTPOperation {
     static let entities: [HTTPOperation] = [
         HTTPOperation(
             .get, "/v1/entities/{kind}", id: "{kind}-list", "List the entities that have events",
-            role: .read, scope: .entities, label: "list", parameters: [.condition, .prefix, .limit, .after],
+            role: .read, scope: .entities, label: "list", parameters: [.condition, .select, .prefix, .limit, .after],
             responses: .read(
                 .record(["entities": .list(of: listedEntity), "next": .nullable(.text)]),
-                "A page; next is null on the last one"),
+                "A page; next is null on the last one. With select, each state is the selected value instead"),
             handler: list),
         HTTPOperation(
             .get, "/v1/entities/{kind}/{id}", id: "{kind}-state", "Read an entity's current or earlier state",
@@ -38,13 +38,17 @@ extension Parameter {
     fileprivate static let condition = Parameter(
         "where", "An SQLite expression over id, revision and state: state->>'balance' < 10",
         ["type": "string", "maxLength": 1_024])
+    fileprivate static let select = Parameter(
+        "select", "What to return in place of each state: members, as in title,free, or an SQLite expression.",
+        ["type": "string", "maxLength": 1_024])
     fileprivate static let prefix = Parameter("prefix", "Only ids that begin with it.")
     fileprivate static let after = Parameter("after", "The value of next on the previous page.")
 }
 
 /// Quarantined entities are listed without a state.
 private let listedEntity = JSONValue.record(
-    ["id": .text, "revision": .count, "state": .nullable("{state}")], optional: ["quarantined": .flag])
+    ["id": .text, "revision": .count, "state": ["anyOf": ["{state}", .reference("Any")]]],
+    optional: ["quarantined": .flag])
 
 private func list(_ request: APIRequest) async throws -> Answer {
     struct Page: Encodable {
@@ -54,7 +58,7 @@ private func list(_ request: APIRequest) async throws -> Answer {
     let limit = try request.limit()
     let selection = ListQuery(
         prefix: try request.limits.prefix(within: request.text(.prefix) ?? ""),
-        condition: request.text(.condition) ?? "", after: request.text(.after))
+        condition: request.text(.condition) ?? "", select: request.text(.select) ?? "", after: request.text(.after))
     let page = try await request.questions(about: request.target.kind).list(selection, limit: limit)
     return Answer(json: Page(entities: page.entities, next: page.next))
 }
@@ -75,11 +79,7 @@ private func state(_ request: APIRequest) async throws -> Answer {
     // The query without a name gives the state.
     let now = try await request.query("", payload: [])
     let revision = wanted ?? now.revision
-    guard revision <= now.revision else {
-        throw GatewayError(
-            .notFound, "unknown-revision",
-            "the entity is at revision \(now.revision); there is no revision \(revision) yet")
-    }
+    guard revision <= now.revision else { throw Failure.unknownRevision(revision, newest: now.revision) }
     let state = revision == now.revision ? now.reply : try await replay(to: revision, request)
     return try answer(StateDocument(state: state, revision: revision), to: request)
 }
@@ -139,7 +139,7 @@ private func replay(to revision: UInt64, _ request: APIRequest) async throws -> 
         }
         let page = try await request.events(after: replay.revision, from: from, limit: 1_000, request.consistency())
         for event in page.events where replay.revision < revision {
-            guard event.revision == replay.revision + 1 else { throw GatewayError.trimmed(before: event.revision) }
+            guard event.revision == replay.revision + 1 else { throw Failure.trimmed(before: event.revision) }
             try replay.apply(event.event.bytes, of: event.version ?? 1)
             from = event.index
         }

@@ -55,15 +55,7 @@ extension APIRequest {
         let history = EntityHistory(
             kind: target.kind, entity: target.id, after: after, from: from, limit: UInt32(limit),
             consistency: consistency)
-        let response = await backend.perform(.history(history), timeout: timeout)
-        if case .failed(let failed) = response { throw failed.failure }
-        guard case .document(let body) = response, let page = try? JSON.decode(EventPage.self, from: body) else {
-            throw GatewayError.unexpectedReply
-        }
-        if let next = page.events.first(where: { $0.revision > after }), next.revision - after > 1 {
-            throw GatewayError.trimmed(before: next.revision)
-        }
-        return page
+        return try await backend.events(history, timeout: timeout)
     }
 }
 

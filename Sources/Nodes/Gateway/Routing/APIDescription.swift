@@ -10,7 +10,7 @@ struct APIDescription {
     private var schemas: JSONObject = ["Any": [:], "Error": .error(["refusal": [:], "oldestPosition": .text])]
     private var ids: Set<String> = []
 
-    init(kinds: [KindRuntime]) {
+    init(kinds: [KindRuntime], application: [HTTPOperation] = []) {
         for kind in kinds {
             let schema = EntitySchema(kind.entity)
             for operation in HTTPOperation.all where operation.path.contains("{kind}") {
@@ -23,6 +23,7 @@ struct APIDescription {
             }
         }
         for operation in HTTPOperation.all where !operation.path.contains("{kind}") { add(operation, Placeholders()) }
+        for operation in application { add(operation, Placeholders()) }
     }
 
     var json: JSONValue {
@@ -65,7 +66,9 @@ struct APIDescription {
         if let (name, schema) = operation.responses.component { schemas[name] = schema }
 
         let path = placeholders.fill(text: operation.path)
-        var item = paths[path]?.object ?? (path.contains("{id}") ? ["parameters": [Self.idParameter]] : [:])
+        var item =
+            paths[path]?.object
+            ?? (placeholders.entity != nil && path.contains("{id}") ? ["parameters": [Self.idParameter]] : [:])
         item[operation.method.rawValue.lowercased()] = .object(entry)
         paths[path] = .object(item)
     }
@@ -89,6 +92,7 @@ struct APIDescription {
             "name": .string(parameter.name), "in": parameter.location == .header ? "header" : "query",
             "description": .string(parameter.description), "schema": parameter.schema,
         ]
+        if parameter.location == .path { (entry["in"], entry["required"]) = ("path", true) }
         if parameter.location == .restOfQuery { (entry["style"], entry["explode"]) = ("form", true) }
         return .object(entry)
     }
@@ -101,6 +105,7 @@ private struct Placeholders {
     var message: EntitySchema.Message?
 
     func fill(text: String) -> String {
+        guard entity != nil else { return text }
         let name = message?.name ?? ""
         return text.replacing("{kind}", with: kind).replacing("{command}", with: name).replacing("{query}", with: name)
     }

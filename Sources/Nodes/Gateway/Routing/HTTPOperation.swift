@@ -110,7 +110,7 @@ package final class HTTPOperation: Sendable {
 /// A parameter of an operation. `APIRequest` checks its value against the schema that `/openapi.json` shows.
 struct Parameter: Sendable {
     enum Location {
-        case query, header
+        case query, header, path
         /// All query parameters that are not declared by name.
         case restOfQuery
     }

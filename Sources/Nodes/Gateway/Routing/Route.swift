@@ -12,6 +12,8 @@ final class Route: Sendable {
     fileprivate enum Segment: Equatable {
         case kind, id, name, command, query
         case fixed(String)
+        /// A parameter of an application's route.
+        case parameter(String)
 
         init(_ text: Substring) {
             self =
@@ -21,13 +23,24 @@ final class Route: Sendable {
     }
 
     let path: String
+    let isOfApplication: Bool
     fileprivate let segments: [Segment]
     private let entries: [(operation: HTTPOperation, lastSegment: Segment)]
 
     private init(_ path: String, _ operations: [HTTPOperation]) {
         self.path = path
+        isOfApplication = false
         segments = path.split(separator: "/", omittingEmptySubsequences: false).map(Segment.init)
         entries = operations.map { ($0, Segment($0.path.split(separator: "/").last ?? "")) }
+    }
+
+    init(ofApplication path: String, _ operations: [HTTPOperation]) {
+        self.path = path
+        isOfApplication = true
+        segments = path.split(separator: "/", omittingEmptySubsequences: false).map {
+            $0.parameterName.map(Segment.parameter) ?? .fixed(String($0))
+        }
+        entries = operations.map { ($0, .name) }
     }
 
     fileprivate func matches(_ parts: [Substring.UTF8View]) -> Bool {
@@ -62,10 +75,17 @@ final class Route: Sendable {
     }
 }
 
+extension Substring {
+    /// The name in a path's segment `{name}`.
+    var parameterName: String? { first == "{" && last == "}" ? String(dropFirst().dropLast()) : nil }
+}
+
 extension [HTTPOperation] {
+    static let methods: [HTTPRequest.Method] = [.get, .post, .put, .patch, .delete]
+
     /// Their methods, as the `Allow` field lists them.
     var allowedMethods: String {
-        [HTTPRequest.Method.get, .post, .put, .patch, .delete].filter { method in contains { $0.method == method } }
+        Self.methods.filter { method in contains { $0.method == method } }
             .map { $0 == .get ? "GET, HEAD" : $0.rawValue }.joined(separator: ", ")
     }
 }
@@ -82,13 +102,15 @@ struct RequestTarget: Sendable {
     private(set) var kind = ""
     private(set) var id: [UInt8] = []
     private(set) var name = ""
+    /// Of an application's route, by name.
+    private(set) var parameters: [String: String] = [:]
     private(set) var query: [QueryItem] = []
 
     var hasID: Bool { route.segments.contains(.id) }
 
     /// Parses the request target of RFC 9112 §3.2.
     /// - Throws: 404 for an unknown path, 400 for one that cannot be decoded.
-    init(_ text: String) throws(GatewayError) {
+    init(_ text: String, or applicationRoutes: [Route] = []) throws(GatewayError) {
         var path = Substring(text)
         // The absolute form, which servers must accept.
         if path.utf8.first != UInt8(ascii: "/"), let scheme = path.firstRange(of: "://") {
@@ -101,7 +123,10 @@ struct RequestTarget: Sendable {
         }
         let parts = (path.isEmpty ? "/" : path).utf8.split(
             separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-        guard let route = Route.all.first(where: { $0.matches(parts) }) else {
+        guard
+            let route = Route.all.first(where: { $0.matches(parts) })
+                ?? applicationRoutes.first(where: { $0.matches(parts) })
+        else {
             throw GatewayError(
                 .notFound, "not-found", "there is nothing at \(path.prefix(200)); /openapi.json lists what there is")
         }
@@ -111,6 +136,7 @@ struct RequestTarget: Sendable {
             case .kind: kind = try Self.decodedText(part, "the kind")
             case .id: id = try Self.decoded(part, "the entity id")
             case .name, .command, .query: name = try Self.decodedText(part, "the command")
+            case .parameter(let name): parameters[name] = try Self.decodedText(part, name)
             case .fixed: break
             }
         }

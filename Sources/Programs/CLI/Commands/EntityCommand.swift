@@ -157,6 +157,12 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
     var condition = ""
 
     @Option(
+        help: ArgumentHelp(
+            "Print only these members of each state, as in title,free, or the value of an SQLite expression.",
+            valueName: "members"))
+    var select = ""
+
+    @Option(
         help: ArgumentHelp("The most entities to list. Default: all.", valueName: "n"), transform: WholeNumber.option)
     var limit: Int?
 
@@ -177,7 +183,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         let next = try await cluster.withCluster { cluster in
             let timeout = self.cluster.limit
             let questions = try await cluster.questions(about: kind, timeout: timeout)
-            var wish = ListQuery(prefix: prefix, condition: condition, after: after)
+            var wish = ListQuery(prefix: prefix, condition: condition, select: select, after: after)
             var left = limit ?? .max
             while true {
                 let page = try await questions.list(wish, limit: min(left, Self.pageLimit))

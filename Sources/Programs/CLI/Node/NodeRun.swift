@@ -96,10 +96,15 @@ struct NodeRun: Sendable {
             return Gateway(node: node, entrance: entrance)
         }
         if let gateway { reload.onReceive { gateway.reloadTokens() } }
+        if gateway == nil, !Program.current.routes.isEmpty {
+            logger.warning("this node does not serve the program's routes: start it with --http")
+        }
+        let application = ApplicationServices(node: node, services: self.services, logger: logger)
         var services: [ServiceGroupConfiguration.ServiceConfiguration] = [
             .init(service: node, successTerminationBehavior: .gracefullyShutdownGroup),
             .init(
-                service: Registration(run: self, node: node, gateway: gateway), successTerminationBehavior: .ignore,
+                service: Registration(run: self, node: node, gateway: gateway, application: application),
+                successTerminationBehavior: .ignore,
                 failureTerminationBehavior: .gracefullyShutdownGroup),
         ]
         // Added after the node, so that it ends first.
@@ -107,7 +112,6 @@ struct NodeRun: Sendable {
             services.append(.init(service: gateway, failureTerminationBehavior: .gracefullyShutdownGroup))
         }
         // Added last, so that it ends first. If the gateway takes long to end, the shards are handed over all the same.
-        let application = ApplicationServices(node: node, services: self.services, logger: logger)
         services.append(.init(service: application, failureTerminationBehavior: .gracefullyShutdownGroup))
         stop.onReceive { application.handOverInTime() }
         let group = ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: .silent))
@@ -128,13 +132,14 @@ struct NodeRun: Sendable {
         let run: NodeRun
         let node: Node
         let gateway: Gateway?
+        let application: ApplicationServices
 
         func run() async throws {
             do {
                 try await cancelWhenGracefulShutdown {
                     try await node.waitUntilReady()
                     for kind in run.kinds { try await register(kind) }
-                    try await node.waitUntilServing()
+                    try await application.waitUntilStarted()
                     let http = await gateway?.waitUntilListening()
                     // If the gateway has no address, it has failed, and its error ends the node.
                     if gateway == nil || http != nil { announceReady(http) }
@@ -203,6 +208,20 @@ struct ApplicationServices: Service {
     let services: @Sendable (Node) async throws -> [any Service]
     let logger: Logger
 
+    private let start = Start()
+
+    /// The last service of the group, which starts them in order.
+    private struct Start: Service {
+        let signal = AsyncStream.makeStream(of: Void.self)
+        func run() { signal.continuation.finish() }
+    }
+
+    /// Waits until the node serves and has started the services. Call it once.
+    func waitUntilStarted() async throws {
+        for await _ in start.signal.stream {}
+        try Task.checkCancellation()
+    }
+
     /// How long the services may take to end before they are cancelled.
     static let stopMax = Duration.seconds(5)
 
@@ -215,8 +234,7 @@ struct ApplicationServices: Service {
         } catch is CancellationError {
             return
         }
-        let services = try await services(node)
-        if !services.isEmpty { try await run(services) }
+        try await run(services(node) + [start])
         try? await gracefulShutdown()
     }
 

@@ -95,6 +95,7 @@ struct NodeSettings {
         var configuration = parts.gateway
         (configuration.logger, configuration.tracer) = (node.logger, node.tracer)
         configuration.readModels = Program.current.readModels
+        configuration.routes = Program.current.routes
         return configuration
     }
 

@@ -174,6 +174,7 @@ extension EntitySelection {
 private struct EntityWalk {
     private let selection: EntitySelection
     private let condition: RowCondition?
+    private let select: RowCondition?
     private let end = ContinuousClock.now + Self.timeMax
     private var entities: [ListedEntity] = []
     private var last: [UInt8] = []
@@ -187,7 +188,9 @@ private struct EntityWalk {
 
     init(_ selection: EntitySelection) throws(ConditionError) {
         self.selection = selection
-        condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition)
+        let expressions = selection.expressions
+        condition = expressions.where.isEmpty ? nil : try RowCondition(expressions.where)
+        select = expressions.select.isEmpty ? nil : try RowCondition(select: expressions.select)
     }
 
     /// Whether to poll `isWanted` now.
@@ -197,11 +200,14 @@ private struct EntityWalk {
         last = row.entity
         count += 1
         let stored = row.stored()
-        let state = stored.isQuarantined || isHidden ? nil : stored.state
+        var state = stored.isQuarantined || isHidden ? nil : stored.state
         // Entities of revision 0 do not exist.
         if stored.revision > 0 || stored.isQuarantined,
             try condition?.holds(id: row.entity, revision: stored.revision, state: state) ?? true
         {
+            if let select, let whole = state {
+                state = try select.value(id: row.entity, revision: stored.revision, state: whole)
+            }
             entities.append(
                 ListedEntity(
                     id: String(decoding: row.entity, as: UTF8.self), revision: stored.revision,

@@ -1,8 +1,11 @@
 import CHoldfastSQLite
 import HoldfastEngine
+import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProtocol
 
-/// An SQLite expression over an entity's `id`, `revision` and `state`, written by a client.
+/// An SQLite expression over an entity's `id`, `revision` and `state`, written by a client: a list's `where` or
+/// `select`.
 ///
 /// It runs in an empty in-memory database. An authorizer only allows it functions, and `json_each` and `json_tree` over
 /// its input. Its length, steps, time and the size of values are limited.
@@ -14,7 +17,23 @@ final class RowCondition {
 
     private static let valueBytesMax: Int32 = 8 << 20
 
-    init(_ expression: String) throws(ConditionError) {
+    /// A condition, for `holds`.
+    convenience init(_ expression: String) throws(ConditionError) {
+        // The line breaks end any comment in the expression.
+        try self.init(expression, column: "(\n\(expression)\n) IS TRUE")
+    }
+
+    /// An expression, or names of the state's members with commas between, for `value`.
+    convenience init(select text: String) throws(ConditionError) {
+        let names = text.split(separator: ",", omittingEmptySubsequences: false).map { $0.split(separator: " ") }
+        let isList = names.allSatisfy { words in
+            words.count == 1 && words[0].allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" }
+        }
+        let members = names.joined().map { "'\($0)', state->'$.\($0)'" }.joined(separator: ", ")
+        try self.init(text, column: isList ? "json_object(\(members))" : "json_quote((\n\(text)\n))")
+    }
+
+    private init(_ expression: String, column: String) throws(ConditionError) {
         guard expression.utf8.count <= EntitySelection.conditionBytesMax else {
             throw ConditionError(
                 "it has \(expression.utf8.count) bytes, and \(EntitySelection.conditionBytesMax) are allowed")
@@ -33,8 +52,7 @@ final class RowCondition {
         sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 3)
         sqlite3_set_authorizer(
             handle, { _, action, first, second, _, _ in RowCondition.authorize(action, first, second) }, nil)
-        // The line breaks end any comment in the expression.
-        let sql = "SELECT (\n\(expression)\n) IS TRUE FROM (SELECT ?1 AS id, ?2 AS revision, ?3 AS state)"
+        let sql = "SELECT \(column) FROM (SELECT ?1 AS id, ?2 AS revision, ?3 AS state)"
         var prepared: OpaquePointer?
         let result = sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &prepared, nil)
         guard result == SQLITE_OK, let prepared else { throw ConditionError(String(cString: sqlite3_errmsg(handle))) }
@@ -69,6 +87,28 @@ final class RowCondition {
     /// Whether the condition is true for the entity; without a state, `state` is NULL.
     func holds(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
         defer { sqlite3_reset(statement) }
+        return try step(id: id, revision: revision, state: state) && sqlite3_column_int(statement, 0) != 0
+    }
+
+    /// The expression's value for the entity, as JSON.
+    func value(id: [UInt8], revision: UInt64, state: [UInt8]) throws(ConditionError) -> [UInt8] {
+        defer { sqlite3_reset(statement) }
+        var name: String { String(decoding: id, as: UTF8.self) }
+        guard try step(id: id, revision: revision, state: state), let text = sqlite3_column_text(statement, 0) else {
+            throw ConditionError("it has no value for “\(name)”")
+        }
+        let json = Array(UnsafeBufferPointer(start: text, count: Int(sqlite3_column_bytes(statement, 0))))
+        guard json.count <= Limits.payloadBytesMax else {
+            throw ConditionError("its value for “\(name)” has more than \(Limits.payloadBytesMax) bytes")
+        }
+        // SQLite allows repeated keys, invalid UTF-8 and deeper nesting.
+        do throws(JSONError) { return try JSON.decode(JSONText.self, from: json, depth: JSON.depthMax).bytes } catch {
+            throw ConditionError("its value for “\(name)” is not JSON: \(error)")
+        }
+    }
+
+    /// Evaluates the statement; false if it has no row.
+    private func step(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
         var isBound =
             Self.bind(statement, 1, id) && sqlite3_bind_int64(statement, 2, Int64(bitPattern: revision)) == SQLITE_OK
         if let state { isBound = Self.bind(statement, 3, state) && isBound } else { sqlite3_bind_null(statement, 3) }
@@ -77,7 +117,7 @@ final class RowCondition {
         }
         budget.begin()
         switch sqlite3_step(statement) {
-        case SQLITE_ROW: return sqlite3_column_int(statement, 0) != 0
+        case SQLITE_ROW: return true
         case SQLITE_DONE: return false
         case SQLITE_INTERRUPT: throw ConditionError("it takes too long for “\(String(decoding: id, as: UTF8.self))”")
         default: throw ConditionError(String(cString: sqlite3_errmsg(connection.handle)))
