@@ -57,34 +57,40 @@ LEFT JOIN (
   WHERE position > (SELECT flushed_through FROM file) GROUP BY replica) AS t ON t.replica = g.replica
 ORDER BY g.group_id;
 
--- What the shards have to do by themselves, as of each shard's newest checkpoint. `parked`: why it waits for a person.
+-- What the shards have to do by themselves, as of each shard's newest checkpoint. One from below format floor 3 has it in `meta`.
+-- A file gets this view and the three after it with `user_version` 7.
+CREATE VIEW open_work AS
+SELECT g.kind || '/' || g.number AS shard, g.kind, w.item FROM groups AS g CROSS JOIN work AS w ON w.replica = g.replica
+UNION ALL
+SELECT g.kind || '/' || g.number, g.kind, w.value
+FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
+CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w;
+
+-- `parked`: why it waits for a person.
 CREATE VIEW messages AS
 SELECT
-  g.kind || '/' || g.number AS shard, json_extract(w.value, '$.id') AS id, g.kind AS kind, json_extract(w.value, '$.entity') AS entity,
-  json_extract(w.value, '$.order.tell.kind') AS to_kind, json_extract(w.value, '$.order.tell.id') AS to_entity,
-  json_extract(w.value, '$.order.tell.command') AS command, json_extract(w.value, '$.order.tell.payload') AS payload,
-  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.value, '$.since') / 1000.0, 'unixepoch') AS sent_at, json_extract(w.value, '$.parked') AS parked
-FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
-CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w
-WHERE json_type(w.value, '$.order.tell') IS NOT NULL;
+  w.shard, json_extract(w.item, '$.id') AS id, w.kind, json_extract(w.item, '$.entity') AS entity,
+  json_extract(w.item, '$.order.tell.kind') AS to_kind, json_extract(w.item, '$.order.tell.id') AS to_entity,
+  json_extract(w.item, '$.order.tell.command') AS command, json_extract(w.item, '$.order.tell.payload') AS payload,
+  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.since') / 1000.0, 'unixepoch') AS sent_at, json_extract(w.item, '$.parked') AS parked
+FROM open_work AS w
+WHERE json_type(w.item, '$.order.tell') IS NOT NULL;
 
 CREATE VIEW timers AS
 SELECT
-  g.kind || '/' || g.number AS shard, json_extract(w.value, '$.id') AS id, g.kind AS kind, json_extract(w.value, '$.entity') AS entity,
-  json_extract(w.value, '$.order.timer.name') AS name, json_extract(w.value, '$.order.timer.command') AS command,
-  json_extract(w.value, '$.order.timer.payload') AS payload,
-  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.value, '$.due') / 1000.0, 'unixepoch') AS due_at,
-  json_extract(w.value, '$.order.timer.every') AS every_milliseconds, json_extract(w.value, '$.order.timer.schedule.cron') AS cron,
-  json_extract(w.value, '$.order.timer.schedule.zone') AS zone, json_extract(w.value, '$.parked') AS parked
-FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
-CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w
-WHERE json_type(w.value, '$.order.timer') IS NOT NULL;
+  w.shard, json_extract(w.item, '$.id') AS id, w.kind, json_extract(w.item, '$.entity') AS entity,
+  json_extract(w.item, '$.order.timer.name') AS name, json_extract(w.item, '$.order.timer.command') AS command,
+  json_extract(w.item, '$.order.timer.payload') AS payload,
+  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.due') / 1000.0, 'unixepoch') AS due_at,
+  json_extract(w.item, '$.order.timer.every') AS every_milliseconds, json_extract(w.item, '$.order.timer.schedule.cron') AS cron,
+  json_extract(w.item, '$.order.timer.schedule.zone') AS zone, json_extract(w.item, '$.parked') AS parked
+FROM open_work AS w
+WHERE json_type(w.item, '$.order.timer') IS NOT NULL;
 
 CREATE VIEW effects AS
 SELECT
-  g.kind || '/' || g.number AS shard, json_extract(w.value, '$.id') AS id, g.kind AS kind, json_extract(w.value, '$.entity') AS entity,
-  json_extract(w.value, '$.order.perform.effect') AS effect, json_extract(w.value, '$.order.perform.payload') AS payload,
-  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.value, '$.since') / 1000.0, 'unixepoch') AS asked_at, json_extract(w.value, '$.parked') AS parked
-FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
-CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w
-WHERE json_type(w.value, '$.order.perform') IS NOT NULL;
+  w.shard, json_extract(w.item, '$.id') AS id, w.kind, json_extract(w.item, '$.entity') AS entity,
+  json_extract(w.item, '$.order.perform.effect') AS effect, json_extract(w.item, '$.order.perform.payload') AS payload,
+  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.since') / 1000.0, 'unixepoch') AS asked_at, json_extract(w.item, '$.parked') AS parked
+FROM open_work AS w
+WHERE json_type(w.item, '$.order.perform') IS NOT NULL;

@@ -12,6 +12,7 @@ struct FakeJournal: Equatable {
     var forgottenOpened = Int64.min
     var keysForgottenThrough = LogIndex.zero
     var meta: [UInt8] = []
+    var work: [UInt64: WorkItem] = [:]
     /// How many loads were answered.
     var loads = 0
 
@@ -31,6 +32,8 @@ struct FakeJournal: Equatable {
         forgottenOpened = checkpoint.forgottenOpened
         keysForgottenThrough = checkpoint.keysForgottenThrough
         meta = checkpoint.meta
+        for id in checkpoint.workRemoved { work[id] = nil }
+        for item in checkpoint.work { work[item.id] = try? WorkItem(json: item.json) }
     }
 
     mutating func answer(_ request: LoadRequest) -> LoadResult {
@@ -41,16 +44,18 @@ struct FakeJournal: Equatable {
     }
 
     var restored: RestoredShard {
-        RestoredShard(
+        var shard = RestoredShard(
             index: index, term: term, checksum: checksum,
             sessions: sessions.values.sorted { $0.client < $1.client }, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
+        shard.work = Array(work.values)
+        return shard
     }
 
     static func == (left: FakeJournal, right: FakeJournal) -> Bool {
         left.index == right.index && left.term == right.term && left.checksum == right.checksum
             && left.entities == right.entities && left.sessions == right.sessions && left.keys == right.keys
-            && left.forgottenOpened == right.forgottenOpened
+            && left.forgottenOpened == right.forgottenOpened && left.work == right.work
             && left.keysForgottenThrough == right.keysForgottenThrough && left.meta == right.meta
     }
 }

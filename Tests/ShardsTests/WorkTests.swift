@@ -65,18 +65,19 @@ import Testing
 
     @Test func `a full shard refuses only decisions that leave more waiting than before`() throws {
         var settings = ShardSettings()
-        settings.workMax = 1
+        (settings.workMax, settings.timersMax) = (1, 1)
         var leader = try Leader(KindRuntime(Till.self), settings: settings)
         _ = try leader.run(Self.command("later"))
-        #expect(try leader.send(Self.command("bill")).code == .overloaded)
+        _ = try leader.run(Self.command("bill"))
+        #expect(try leader.send(Self.command("bill")).code == .backlogFull)
         #expect(try leader.send(Self.command("later")).isProposal)
         #expect(try leader.send(Self.command("settle")).isProposal)
         // The timer's room is taken, although that is not committed yet.
-        #expect(try leader.send(Self.command("settle")).code == .overloaded)
-        #expect(try leader.send(Self.command("later")).code == .overloaded)
+        #expect(try leader.send(Self.command("settle")).code == .backlogFull)
+        #expect(try leader.send(Self.command("later")).code == .backlogFull)
         #expect(try leader.send(Self.command("stop")).isProposal)
         try leader.commit()
-        #expect(leader.replica.machine.allWork.map(\.type) == [.effect])
+        #expect(leader.replica.machine.allWork.map(\.type) == [.effect, .effect])
     }
 
     @Test func `a message is due from the entry that sends it to the one that completes it`() throws {
@@ -252,11 +253,11 @@ import Testing
             machine.takeWork(at: .zero, wall: WallTime(milliseconds: seconds * 1_000), except: holds).map(\.entity)
         }
         #expect(due(50, holds) == [] && due(60, holds) == [])
-        #expect(machine.heldTimers.map(\.due) == [11_000])
+        #expect(machine.heldTimers?.oldest == 11_000)
         // The next owner does not know this, and waits as well.
         machine.lostLeadership()
         machine.beginWork(lineage: 7)
-        #expect(due(60, holds) == [] && machine.heldTimers.count == 1)
+        #expect(due(60, holds) == [] && machine.heldTimers?.count == 1)
         machine.perform(
             [
                 .timer(
@@ -265,7 +266,7 @@ import Testing
                         payload: JSONText(checked: Array("{}".utf8))))
             ], of: Array("b".utf8), at: WallTime(milliseconds: 30_000))
         #expect(due(60, holds) == ["b"])
-        #expect(due(60, SuspendedWork()) == ["a"] && machine.heldTimers.isEmpty)
+        #expect(due(60, SuspendedWork()) == ["a"] && machine.heldTimers == nil)
         #expect(due(60, SuspendedWork()) == [])
     }
 

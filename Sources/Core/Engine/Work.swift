@@ -86,12 +86,14 @@ extension Engine {
             return
         }
         switch response {
-        case .committed, .answered: if isDelivery { conclude(item, isDone: true, in: replica) }
-        case .refused: if isDelivery { conclude(item, isDone: false, in: replica) }
+        case .committed(let committed): if isDelivery { conclude(item, json: committed.reply, in: replica) }
+        case .answered(let answered): if isDelivery { conclude(item, json: answered.value, in: replica) }
+        case .refused(let refused):
+            if isDelivery { conclude(item, json: refused.json, refusal: refused.message, in: replica) }
         case .document: break
         case .failed(let failure) where isDelivery:
             // A command that crashes processes is recorded at the receiver, like a refusal.
-            if failure.failure.code == .fatal { return conclude(item, isDone: false, in: replica) }
+            if failure.failure.code == .fatal { return conclude(item, refusal: failure.failure.message, in: replica) }
             replica.shard!.giveBack(
                 id, because: failure.failure.message, at: now, first: settings.workPause, longest: settings.workPauseMax
             )
@@ -116,15 +118,11 @@ extension Engine {
     }
 
     /// The receiver or handler accepted or refused it.
-    private func conclude(_ item: WorkItem, isDone: Bool, in replica: Replica) {
-        let followUp: FollowUp? =
-            switch item.order {
-            case .tell(let message): isDone ? message.replied : message.refused
-            case .perform(let order): isDone ? order.done : order.failed
-            default: nil
-            }
-        if let followUp { return decide(followUp, for: item, in: replica) }
-        note(.done([item.id]), in: replica)
+    private func conclude(_ item: WorkItem, json: [UInt8] = [], refusal: String? = nil, in replica: Replica) {
+        let answer = WorkAnswer(to: item.order, json: json, refusalMessage: refusal)
+        guard let followUp = answer.followUp else { return note(.done([item.id]), in: replica) }
+        replica.shard!.keep(answer, of: item.id)
+        decide(followUp, for: item, in: replica)
     }
 
     /// A handler has returned.
@@ -133,7 +131,7 @@ extension Engine {
             return
         }
         switch end {
-        case .done: conclude(item, isDone: true, in: replica)
+        case .done: conclude(item, in: replica)
         case .failed(let reason, let pause):
             // A pause that the other side asked for does not double.
             replica.shard!.giveBack(
@@ -141,7 +139,7 @@ extension Engine {
                 longest: pause ?? settings.effectPauseMax)
         case .givenUp(let reason):
             if case .perform(let order) = item.order, order.failed != nil {
-                return conclude(item, isDone: false, in: replica)
+                return conclude(item, refusal: reason, in: replica)
             }
             park(item, because: reason, in: replica)
         }
@@ -224,10 +222,9 @@ extension ShardWork {
 }
 
 extension Engine {
-    func listWork(_ pending: OpenRequest, _ replica: Replica, after: UInt64, isParkedOnly: Bool) {
+    func listWork(_ pending: OpenRequest, _ replica: Replica, _ filter: WorkFilter?, after: UInt64, isParkedOnly: Bool) {
         guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
-        let items = shard.allWork.filter { $0.id > after && (!isParkedOnly || $0.parked != nil) }.prefix(
-            ShardWork.pageMax)
+        let items = shard.workItems(filter, after: after, isParkedOnly: isParkedOnly, limit: ShardWork.pageMax)
         let list = items.compactMap { ShardWork($0, shard.attempts(of: $0.id)) }
         respondOnceConfirmed(.json(list), after: replica.applied, for: pending, in: replica)
     }

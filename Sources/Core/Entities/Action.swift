@@ -92,6 +92,8 @@ package struct EntityMessage: Codable, Hashable, Sendable {
     /// The command to the sender when the receiver accepts; `refused` when it refuses.
     package var replied: FollowUp?
     package var refused: FollowUp?
+    /// As `Action.flow`.
+    package var flow: UInt64?
 }
 
 package struct TimerOrder: Codable, Hashable, Sendable {
@@ -115,6 +117,42 @@ package struct EffectOrder: Codable, Hashable, Sendable {
     package var failed: FollowUp?
     /// Random: makes the effect's key unique across clusters and restored copies. Nil below format floor 3.
     package var nonce: UInt64?
+    /// As `Action.flow`.
+    package var flow: UInt64?
+}
+
+extension Action {
+    /// For a message or effect: the log index of the command that began it, directly or through follow-ups. In that
+    /// command's own entry it is 0. Nil below format floor 3.
+    package var flow: UInt64? {
+        get {
+            switch self {
+            case .tell(let message): message.flow
+            case .perform(let order): order.flow
+            default: nil
+            }
+        }
+        set {
+            switch self {
+            case .tell(var message):
+                message.flow = newValue
+                self = .tell(message)
+            case .perform(var order):
+                order.flow = newValue
+                self = .perform(order)
+            default: break
+            }
+        }
+    }
+}
+
+/// A part of a shard's open work that its owner finds without a look at all timers.
+package enum WorkFilter: Hashable, Sendable {
+    /// Messages, effects and parked timers.
+    case outbox
+    case timers(of: String)
+    /// One of the messages and effects that the entity's command at this index began; a parked one if there is any.
+    case flow(of: String, LogIndex)
 }
 
 package struct Parked: Codable, Hashable, Sendable {
@@ -175,7 +213,7 @@ extension Action: Codable {
     }
 }
 
-// Replicas read every entry that has actions, and checkpoints store all open ones. So frequent actions skip the
+// Replicas read every entry that has actions, and checkpoints store the open ones. So frequent actions skip the
 // containers of `Codable`, which take most of the time. A test checks that both ways give the same bytes.
 
 extension Action {
@@ -246,7 +284,8 @@ extension EntityMessage {
             kind: try json.member("kind").string(), id: try json.member("id").string(),
             command: try json.member("command").string(),
             payload: try json.member("payload").text(), replied: try json.optionalMember("replied").map(FollowUp.init),
-            refused: try json.optionalMember("refused").map(FollowUp.init))
+            refused: try json.optionalMember("refused").map(FollowUp.init),
+            flow: try json.optionalMember("flow")?.uint64())
     }
 
     fileprivate func write(to json: inout JSONWriter) {
@@ -256,6 +295,7 @@ extension EntityMessage {
         json.member("payload", payload)
         if let replied { json.object("replied") { replied.write(to: &$0) } }
         if let refused { json.object("refused") { refused.write(to: &$0) } }
+        if let flow { json.member("flow", flow) }
     }
 }
 
@@ -290,7 +330,7 @@ extension EffectOrder {
             effect: try json.member("effect").string(), payload: try json.member("payload").text(),
             done: try json.optionalMember("done").map(FollowUp.init),
             failed: try json.optionalMember("failed").map(FollowUp.init),
-            nonce: try json.optionalMember("nonce")?.uint64())
+            nonce: try json.optionalMember("nonce")?.uint64(), flow: try json.optionalMember("flow")?.uint64())
     }
 
     fileprivate func write(to json: inout JSONWriter) {
@@ -299,6 +339,7 @@ extension EffectOrder {
         if let done { json.object("done") { done.write(to: &$0) } }
         if let failed { json.object("failed") { failed.write(to: &$0) } }
         if let nonce { json.member("nonce", nonce) }
+        if let flow { json.member("flow", flow) }
     }
 }
 

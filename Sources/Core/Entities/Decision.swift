@@ -60,13 +60,15 @@ extension Decision {
         telling(id, command) { _ throws(Failure) in }
     }
 
-    /// The same; if the receiver refuses, this entity gets the command `refused`.
+    /// The same; if the receiver refuses, this entity gets the command `refused`, which can read
+    /// ``Context/refusal(of:)``.
     public func tell<C: Command, R: Command>(_: C.Target.Type, _ id: String, _ command: C, refused: R) -> Decision
     where R.Target.Event == Event {
         telling(id, command) { message throws(Failure) in message.refused = FollowUp(try refused.encodedMessage()) }
     }
 
-    /// The same; once the receiver has accepted it, this entity gets the command `replied`.
+    /// The same; once the receiver has accepted it, this entity gets the command `replied`, which can read
+    /// ``Context/reply(to:)``.
     public func tell<C: Command, A: Command>(_: C.Target.Type, _ id: String, _ command: C, replied: A) -> Decision
     where A.Target.Event == Event {
         telling(id, command) { message throws(Failure) in message.replied = FollowUp(try replied.encodedMessage()) }
@@ -204,8 +206,8 @@ public protocol Effect: Codable, Sendable {
     static var name: String { get }
 }
 
-/// What a decision may know beside the entity's state. All of it is recorded with what was decided, so a history can be
-/// decided again.
+/// What a decision may know beside the entity's state. All of it but the answer to a message or effect is recorded with
+/// what was decided.
 ///
 /// ```swift
 /// func decide(_ lease: Lease, in context: Context) throws(Denial) -> Decision<Event, Reply> {
@@ -224,6 +226,7 @@ public struct Context: Sendable {
     /// Whether the entity sent the command itself, by a timer or as the answer to a message or effect. Callers cannot
     /// forge this.
     public var isOwn = false
+    package var answer: WorkAnswer?
     package var request: RequestID?
     package var salt: UniqueID
     private var span: Traceparent?
@@ -261,4 +264,51 @@ public struct Context: Sendable {
     /// Random numbers that are the same if the command is decided again. Copy the generator into a variable and draw
     /// from it.
     public var random: RandomGenerator { RandomGenerator(seed: salt.high ^ salt.low) }
+}
+
+extension Context {
+    /// In the `replied` command of a message: the receiver's reply.
+    ///
+    /// Nil if this command follows no message of that type, if the reply cannot be read as its `Reply`, or if the
+    /// receiver was erased before its reply got through.
+    public func reply<C: Command>(to _: C.Type) -> C.Reply? { answer?.value(of: C.self, isRefusal: false) }
+
+    /// In the `refused` command of a message: the error that the receiver threw.
+    ///
+    /// Nil as for ``reply(to:)``, and if the receiver could not decide the message; ``refusalMessage`` then says why.
+    public func refusal<C: Command>(of _: C.Type) -> C.Refusal? { answer?.value(of: C.self, isRefusal: true) }
+
+    /// In the `refused` command of a message or the `failed` command of an effect: the reason, for a person.
+    public var refusalMessage: String? { answer?.refusalMessage }
+}
+
+/// How a message or effect ended, for the command that follows it. A class, so that other contexts stay small.
+package final class WorkAnswer: Sendable {
+    private let order: Action
+    /// The receiver's reply or refusal.
+    private let json: [UInt8]
+    /// Nil if the receiver accepted the message, or the handler succeeded.
+    fileprivate let refusalMessage: String?
+
+    package init(to order: Action, json: [UInt8] = [], refusalMessage: String? = nil) {
+        self.order = order
+        self.json = json
+        self.refusalMessage = refusalMessage
+    }
+
+    /// The command that the entity wants for this answer.
+    package var followUp: FollowUp? {
+        switch order {
+        case .tell(let message): refusalMessage == nil ? message.replied : message.refused
+        case .perform(let effect): refusalMessage == nil ? effect.done : effect.failed
+        default: nil
+        }
+    }
+
+    fileprivate func value<C: Command, Value: Decodable>(of _: C.Type, isRefusal: Bool) -> Value? {
+        guard isRefusal == (refusalMessage != nil), case .tell(let message) = order, message.kind == C.Target.kind,
+            C.Target.commands.listed.contains(where: { $0.name == message.command && $0.type == C.self })
+        else { return nil }
+        return try? JSON.decode(Value.self, from: json)
+    }
 }

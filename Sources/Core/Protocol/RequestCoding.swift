@@ -286,6 +286,10 @@ extension Request {
 extension Request {
     /// The request without what this version of the wire protocol lacks; nil if the version is not supported.
     public func spoken(in version: UInt16) -> Request? {
-        version >= FormatVersion.third ? self : version < FormatVersion.oldest ? nil : traced(by: nil)
+        guard version < FormatVersion.third else { return self }
+        guard version >= FormatVersion.oldest else { return nil }
+        guard case .shard(var question) = self else { return traced(by: nil) }
+        question.workFilter = nil
+        return .shard(question)
     }
 }

@@ -1,3 +1,4 @@
+internal import HoldfastEntities
 public import HoldfastPrimitives
 
 /// Which code version serves a shard, and which entities it cannot read. From the shard's owner, for operators.
@@ -139,6 +140,30 @@ public struct ShardWork: Codable, Hashable, Sendable {
         self.attempts = attempts
         self.problem = problem
         self.parked = parked
+    }
+}
+
+extension WorkFilter {
+    func write(to writer: inout ByteWriter) {
+        switch self {
+        case .outbox: writer.write(UInt8(0))
+        case .timers(let entity):
+            writer.write(UInt8(1))
+            writer.writeShort(entity)
+        case .flow(let entity, let index):
+            writer.write(UInt8(2))
+            writer.writeShort(entity)
+            writer.write(index.rawValue)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        switch try reader.read(UInt8.self) {
+        case 0: self = .outbox
+        case 1: self = .timers(of: try reader.readShortString())
+        case 2: self = .flow(of: try reader.readShortString(), try reader.readIndex())
+        case let other: throw MalformedBytes("a shard's work cannot be filtered by \(other)")
+        }
     }
 }
 

@@ -113,10 +113,7 @@ extension ShardMachine {
         var proposal = Proposal(
             position: position, value: nil, revision: revision, request: command.request,
             fingerprint: fingerprint.recorded, outcome: CommandResult(json: []), recordedAt: wall, age: details.age)
-        var context = Context(
-            entity: command.entity, revision: revision, now: Moment(wall), caller: command.caller,
-            request: command.request, salt: salt, span: command.traceparent)
-        context.isOwn = command.work != nil
+        let context = context(of: command, revision: revision, salt: salt)
         let decided: Decided
         if let expected = command.expectedRevision, expected != revision {
             decided = .unchanged(.mismatch(expected: expected, revision: revision), [])
@@ -152,6 +149,15 @@ extension ShardMachine {
         return .propose(StagedRecord(record.encoded(), proposal))
     }
 
+    @inline(__always)
+    private func context(of command: CommandRequest, revision: UInt64, salt: UniqueID) -> Context {
+        var context = Context(
+            entity: command.entity, revision: revision, now: Moment(clock.time), caller: command.caller,
+            request: command.request, salt: salt, span: command.traceparent)
+        if let id = command.work { (context.isOwn, context.answer) = (true, schedule?.answers[id]) }
+        return context
+    }
+
     /// A decision without events needs no record, unless another copy of the request may still arrive: it must not take
     /// effect after a refusal was answered. This cannot be excluded for idempotency keys, so their outcomes are always
     /// recorded.
@@ -167,13 +173,11 @@ extension ShardMachine {
     /// Decides a command and drops the result: for a forked copy, which may crash.
     public func dryRun(_ command: CommandRequest) {
         guard let position = entities.position(of: command.entity),
-            case .ready(let value, _) = entities.slots[position].availability(on: .newest)
+            case .ready(let value, let revision) = entities.slots[position].availability(on: .newest)
         else { return }
         _ = value.decide(
             command: command.name, payload: command.payload,
-            in: Context(
-                entity: command.entity, revision: 0, now: Moment(clock.now), caller: command.caller,
-                span: command.traceparent))
+            in: context(of: command, revision: revision, salt: .zero))
     }
 
     /// The index through which the log must be committed before an answer from the slot's newest state may be sent.

@@ -76,6 +76,11 @@ public struct ShardMachine: Sendable {
 
     /// - Throws: if `restored.meta` is malformed.
     public init(runtime: KindRuntime, settings: ShardSettings, restored: RestoredShard) throws(MalformedBytes) {
+        self.init(runtime: runtime, settings: settings, try ParsedShard(restored))
+    }
+
+    package init(runtime: KindRuntime, settings: ShardSettings, _ parsed: ParsedShard) {
+        let (restored, meta) = (parsed.restored, parsed.meta)
         self.runtime = runtime
         self.settings = settings
         applied = restored.index
@@ -91,11 +96,10 @@ public struct ShardMachine: Sendable {
         channels = SessionTable(
             settings: unbounded, restored: restored.sessions.filter { $0.opened == SessionRequest.channelEpoch },
             forgottenOpened: .min)
-        let meta = try ShardMeta(json: restored.meta)
         keys = KeyTable(
             settings: settings, forgottenThrough: restored.keysForgottenThrough, buckets: meta.buckets,
             newest: meta.newestKey, hasAge: meta.age != nil)
-        work = meta.work
+        work = parsed.work
         version = meta.version
         quarantines = meta.quarantines
         graveyard = meta.graveyard

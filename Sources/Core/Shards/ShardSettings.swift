@@ -8,8 +8,10 @@ public struct ShardSettings: Hashable, Sendable {
     public var sessionReplyBytesMax = 8 << 20
     /// With this many keys remembered, commands with new keys are refused as overload.
     public var keysMax = 1_000_000
-    /// With this many open messages, timers and effects, commands that add more are refused as overload.
+    /// With this many open messages to one kind, or effects for one handler, commands that add to them are refused.
     public var workMax = 16_384
+    /// With this many open timers, commands that add to them are refused.
+    public var timersMax = 1_000_000
     /// Results of key lookups kept in memory.
     public var cachedKeysMax = 4_096
     /// Unchanged entities kept in memory.

@@ -169,7 +169,7 @@ extension ClusterAccess {
                 guard case .success(let code) = code else { continue }
                 for name in code.effects ?? [] { nodes[name, default: []].insert(code.owner.rawValue) }
             }
-            for (_, work) in try await questions.work() where work.type == "effect" {
+            for (_, work) in try await questions.work(.outbox) where work.type == "effect" {
                 waiting[work.name ?? "", default: 0] += 1
             }
         }

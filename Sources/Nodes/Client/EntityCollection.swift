@@ -55,6 +55,8 @@ public struct EntityReference<E: Entity>: Sendable {
     let bytes: [UInt8]
     let channel: any ClusterAccess
     let timeout: Duration
+    /// Set by `waiting(upTo:)`.
+    var flowLimit: Duration?
 
     /// Sends a command and waits for its answer.
     ///
@@ -85,7 +87,14 @@ public struct EntityReference<E: Entity>: Sendable {
         }
         let response = await channel.perform(request, timeout: timeout)
         do throws(CommandError<C.Refusal>) {
-            return try C.receipt(from: CommandResponse(response, kind: E.kind))
+            let receipt = try C.receipt(from: CommandResponse(response, kind: E.kind))
+            // A command without an entry has begun nothing.
+            if let flowLimit, case .committed = response {
+                do throws(Failure) { try await wait(for: receipt, timeout: flowLimit) } catch {
+                    throw .outcomeUnknown(error)
+                }
+            }
+            return receipt
         } catch {
             throw error.sent(under: requestID)
         }

@@ -48,25 +48,14 @@ package struct KindQuestions: Sendable {
     /// Open messages, timers and effects; for each shard in the order of their decisions.
     /// - Parameter limit: for all shards together.
     package func work(
-        isParkedOnly: Bool = false, limit: Int = .max, where isWanted: (ShardWork) -> Bool = { _ in true }
+        _ filter: WorkFilter? = nil, isParkedOnly: Bool = false, limit: Int = .max, where isWanted: (ShardWork) -> Bool = { _ in true }
     ) async throws(Failure) -> [(shard: ShardID, work: ShardWork)] {
         var found: [(ShardID, ShardWork)] = []
-        for shard in 0..<shards where found.count < limit {
-            found += try await work(in: shard, isParkedOnly, limit - found.count, isWanted)
-        }
-        return found
-    }
-
-    private func work(
-        in shard: Int, _ isParkedOnly: Bool, _ limit: Int, _ isWanted: (ShardWork) -> Bool
-    ) async throws(Failure) -> [(shard: ShardID, work: ShardWork)] {
-        var found: [(ShardID, ShardWork)] = []
-        var last: UInt64 = 0
-        while found.count < limit {
-            let page: [ShardWork] = try await response(shard, .work(after: last, isParkedOnly: isParkedOnly)).decoded()
-            found += page.filter(isWanted).prefix(limit - found.count).map { (ShardID(kind: kind, number: shard), $0) }
-            guard page.count >= ShardWork.pageMax, let end = page.last else { break }
-            last = end.number
+        for number in 0..<shards {
+            let shard = ShardID(kind: kind, number: number)
+            found += try await ShardWork.list(
+                in: shard, filter, isParkedOnly: isParkedOnly, limit: limit - found.count, where: isWanted, ask: ask
+            ).map { (shard, $0) }
         }
         return found
     }
@@ -77,7 +66,8 @@ package struct KindQuestions: Sendable {
     package func timers(of entity: String, cancelling name: String? = nil) async throws(Failure) -> [(
         shard: ShardID, work: ShardWork
     )] {
-        var found = try await work(of: entity).filter { $0.work.type == "timer" }
+        let home = ShardID(kind: kind, number: try EntityID(entity).shard(of: shards))
+        var found = try await ShardWork.list(in: home, .timers(of: entity), ask: ask).map { (shard: home, work: $0) }
         guard let name else { return found }
         guard let position = found.firstIndex(where: { $0.work.name == name }) else {
             throw Failure(.notFound, "\(kind)/\(entity) has no timer “\(name)”")
@@ -85,12 +75,6 @@ package struct KindQuestions: Sendable {
         let timer = found.remove(at: position)
         try await settleWork(in: timer.shard.number, timer.work.number, isDropped: true)
         return found
-    }
-
-    /// The same of one entity.
-    package func work(of entity: String) async throws(Failure) -> [(shard: ShardID, work: ShardWork)] {
-        let home = try EntityID(entity).shard(of: shards)
-        return try await work(in: home, false, .max) { $0.entity == entity }
     }
 
     /// The code version that serves each shard, or why it is unknown.

@@ -142,9 +142,9 @@ extension Engine {
                 arrived: pending.arrived))
         var request = crashGuard.marked(pending.request, now: now)
         if let parent = request.traceparent {
-            let span = traces?.startUntilAnswer("forward", of: pending) ?? parent
-            request = request.traced(by: peers[target]?.version ?? 0 >= FormatVersion.third ? span : nil)
+            request = request.traced(by: traces?.startUntilAnswer("forward", of: pending) ?? parent)
         }
+        request = request.spoken(in: peers[target]?.version ?? UInt16(FormatVersion.oldest)) ?? request
         post(.forward(id: id, hops: pending.hops + 1, request), to: target)
     }
 

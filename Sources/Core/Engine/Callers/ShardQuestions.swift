@@ -23,7 +23,7 @@ extension Engine {
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
         case .events: break
         case .work(let after, let isParkedOnly):
-            return listWork(pending, replica, after: after, isParkedOnly: isParkedOnly)
+            return listWork(pending, replica, question.workFilter, after: after, isParkedOnly: isParkedOnly)
         case .settle(let work, let isDropped): return settleWork(pending, replica, work, isDropped: isDropped)
         case .code: return answerVersions(pending, replica)
         case .traces: break

@@ -121,7 +121,10 @@ extension Engine {
         case .request(let pending):
             guard let replica = replica(keeping: pending.request) else { return }
             switch pending.request {
-            case .command(let command): replica.shard?.dryRun(asked(command))
+            case .command(let command):
+                var request = asked(command)
+                request.work = pending.work
+                replica.shard?.dryRun(request)
             case .query(let query):
                 replica.shard?.dryRun(
                     entity: query.entity, query: query.name, payload: query.payload,

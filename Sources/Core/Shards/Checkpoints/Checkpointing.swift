@@ -6,10 +6,11 @@ extension ShardMachine {
     ///
     /// Then load what `loadsForCheckpoint` returns until `makeCheckpoint` gives the checkpoint, write it, and call
     /// `checkpointWritten`. Commands and entries go on meanwhile.
+    /// - Parameter floor: the cluster's format floor.
     /// - Returns: the index of the checkpoint, which is `applied`; nil while another is under way or if nothing was
     ///   applied since the last.
     /// - Complexity: linear in the changes since the last; encodes nothing.
-    public mutating func beginCheckpoint() -> LogIndex? {
+    public mutating func beginCheckpoint(floor: UInt32 = FormatVersion.newest) -> LogIndex? {
         // A checkpoint at the same index as the last one stores states that were rebuilt.
         guard checkpoint == nil, applied > writtenCheckpoint || (dirtyEntries > 0 && applied > .zero) else {
             return nil
@@ -17,9 +18,11 @@ extension ShardMachine {
         var result = ShardCheckpoint(
             index: applied, term: appliedTerm, checksum: appliedChecksum,
             forgottenOpened: sessions.forgottenOpened, keysForgottenThrough: keys.forgottenThrough, meta: [])
+        let stored =
+            settings.broken.contains(.forgetWork)
+            ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.third)
         result.rest = ShardMeta(
-            keys: keys, clock: clock,
-            work: settings.broken.contains(.forgetWork) ? WorkTable(next: work.next) : work.content, version: version,
+            keys: keys, clock: clock, work: stored, version: version,
             graveyard: graveyard, quarantines: quarantines)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let taken = channels.takeChanges().rows
@@ -150,7 +153,7 @@ struct ShardMeta: Sendable {
     /// The time of the newest entry's decision.
     var now = WallTime.zero
 
-    var work = WorkTable()
+    var work = StoredWork()
     /// As `ShardMachine.version`.
     var version: UInt32 = 1
     var graveyard = ErasureTable()
@@ -158,7 +161,7 @@ struct ShardMeta: Sendable {
     var quarantines: Set<String> = []
 
     init(
-        keys: KeyTable, clock: ShardClock, work: WorkTable, version: UInt32, graveyard: ErasureTable,
+        keys: KeyTable, clock: ShardClock, work: StoredWork, version: UInt32, graveyard: ErasureTable,
         quarantines: Set<String>
     ) {
         self.graveyard = graveyard
@@ -178,8 +181,9 @@ struct ShardMeta: Sendable {
             newestKey = form.newestKey
             age = form.age.map(ShardAge.init)
             now = WallTime(milliseconds: form.now ?? 0)
-            work = WorkTable(
-                items: try form.work.map(WorkItem.list) ?? [], next: form.nextWork ?? 1, lineage: form.lineage ?? 0)
+            work = StoredWork(
+                next: form.nextWork ?? 1, lineage: form.lineage ?? 0, items: try form.work.map(WorkItem.list) ?? [],
+                rows: form.workRows)
             version = form.version ?? 1
             graveyard = form.graveyard ?? ErasureTable()
             graveyard.hasBlanks = form.hasBlanks ?? false
@@ -195,7 +199,7 @@ struct ShardMeta: Sendable {
         }
     }
 
-    /// - Complexity: linear in open work items, which may be thousands: do not call it on the node's loop.
+    /// - Complexity: below format floor 3, linear in open work items: do not call it on the node's loop.
     func json() -> [UInt8] {
         var form = Form(
             newestKey: newestKey,
@@ -206,7 +210,8 @@ struct ShardMeta: Sendable {
         if graveyard.hasBlanks { form.hasBlanks = true }
         if !quarantines.isEmpty { form.quarantines = quarantines.sorted() }
         if work.next > 1 {
-            form.work = WorkItem.json(of: work.items.values)
+            if work.rows == nil { form.work = WorkItem.json(of: work.items) }
+            form.workRows = work.rows
             form.nextWork = work.next
             form.lineage = work.lineage
         }
@@ -226,6 +231,7 @@ struct ShardMeta: Sendable {
         var age: Int64?
         var now: Int64?
         var work: JSONText?
+        var workRows: Int?
         var nextWork: UInt64?
         var lineage: UInt64?
         /// Written once it is above 1.

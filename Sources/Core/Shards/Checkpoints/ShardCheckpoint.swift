@@ -20,6 +20,12 @@ public struct ShardCheckpoint: Sendable {
     public var keys: [KeyRow] = []
     /// Delete the keys recorded at or before this index.
     public var keysForgottenThrough: LogIndex
+    /// Replace the rows of these messages, timers and effects.
+    package var work: [WorkItem] = []
+    /// Delete those with these numbers. Not encoded, as a snapshot has none.
+    package var workRemoved: [UInt64] = []
+    /// For a snapshot from a peer, once it is verified.
+    package var parsed: ParsedShard?
     /// Erase these from this replica's journal, together with writing the checkpoint.
     public var scrubs: [Scrub] = []
     /// The rest of the shard's state, as one JSON value that `RestoredShard` returns.
@@ -167,6 +173,8 @@ public struct RestoredShard: Hashable, Sendable {
     public var keysForgottenThrough: LogIndex
     /// As in `ShardCheckpoint`; empty for a newborn shard.
     public var meta: [UInt8]
+    /// All rows of messages, timers and effects.
+    package var work: [WorkItem] = []
 
     public init(
         index: LogIndex, term: Term, checksum: UInt64, sessions: [SessionRow], forgottenOpened: Int64,
@@ -186,18 +194,32 @@ public struct RestoredShard: Hashable, Sendable {
         meta: [])
 }
 
+/// The slow part of restoring a shard with many timers, which can be done beside the node's loop.
+package struct ParsedShard: Sendable {
+    private(set) var restored: RestoredShard
+    let meta: ShardMeta
+    let work: WorkTable
+
+    package init(_ restored: RestoredShard) throws(MalformedBytes) {
+        meta = try ShardMeta(json: restored.meta)
+        work = try WorkTable(meta.work, rows: restored.work, pepper: meta.graveyard.pepper)
+        self.restored = restored
+        self.restored.work = []
+    }
+}
+
 /// The encoding of a checkpoint, or of a part, for replicas that are too far behind for entries. See
 /// `docs/reference/wire-protocol.md`.
 extension ShardCheckpoint {
-    /// Format 2 adds a version to each state. It is used once a state has one, which only happens when every member can
-    /// read it.
-    private static let formats: ClosedRange<UInt8> = 1...2
+    /// Format 2 adds a version to each state, and format 3 the rows of work. Each is used only if the checkpoint has
+    /// those, which only happens when every member can read it.
+    private static let formats: ClosedRange<UInt8> = 1...3
 
     /// Encodes states that are not JSON yet; see `EntityRow.stored()`.
     public func encoded() -> [UInt8] {
         var writer = ByteWriter(reserving: 256)
         let states = entities.map { ($0.entity, $0.stored()) }
-        let format: UInt8 = states.contains { $0.1.version != nil } ? 2 : 1
+        let format: UInt8 = !work.isEmpty ? 3 : states.contains { $0.1.version != nil } ? 2 : 1
         writer.write(format)
         writer.write(index.rawValue)
         writer.write(term.rawValue)
@@ -217,6 +239,8 @@ extension ShardCheckpoint {
         for client in sessionsRemoved { writer.write(client) }
         writer.write(UInt32(keys.count))
         for row in keys { row.write(to: &writer) }
+        if format >= 3 { writer.write(UInt32(work.count)) }
+        for item in work { writer.writeLong(item.json) }
         return writer.bytes
     }
 
@@ -239,6 +263,9 @@ extension ShardCheckpoint {
         for _ in 0..<(try reader.read(UInt32.self)) { sessions.append(try SessionRow(from: &reader)) }
         for _ in 0..<(try reader.read(UInt32.self)) { sessionsRemoved.append(try reader.read()) }
         for _ in 0..<(try reader.read(UInt32.self)) { keys.append(try KeyRow(from: &reader)) }
+        for _ in 0..<(format >= 3 ? try reader.read(UInt32.self) : 0) {
+            work.append(try WorkItem(json: try reader.readLong(limit: .max)))
+        }
         try reader.finish()
     }
 }

@@ -95,7 +95,7 @@ extension ShardMachine {
     /// lost.
     private func checkUnderWay(_ entity: [UInt8]) throws(Failure) {
         let name = String(decoding: entity, as: UTF8.self)
-        let count = work.items.values.count { $0.entity == name && $0.due == nil && $0.parked == nil }
+        let count = work.countUnderWay(of: name)
         guard count == 0 else {
             throw Failure(
                 .overloaded,
@@ -133,7 +133,7 @@ extension ShardMachine {
         sessions.erase(Set(indexes))
         channels.erase(Set(indexes))
         var ended: [WorkItem] = []
-        work.removeAll(where: { isErased(Array($0.utf8)) }, ended: { ended.append($0) })
+        work.removeAll(of: erasure, ended: { ended.append($0) })
         for item in ended {
             schedule?.end(item)
             completing.remove(item.id)
@@ -283,7 +283,7 @@ extension BlankRecord {
 
 extension Action {
     /// Whether it uses a number of the shard's work items.
-    fileprivate var isNewWork: Bool {
+    var isNewWork: Bool {
         switch self {
         case .tell, .perform, .timer: true
         default: false

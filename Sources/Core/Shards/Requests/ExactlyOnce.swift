@@ -59,7 +59,7 @@ extension ShardMachine {
                 }
                 guard request.number >= session.acknowledgedBelow else { throw Self.acknowledged }
                 replies = session.replies.count
-                guard session.bytes <= settings.sessionReplyBytesMax else { throw Self.tooManyReplies }
+                guard session.bytes <= settings.sessionReplyBytesMax || request.isOldestMessage else { throw Self.tooManyReplies }
             }
         } else {
             guard request.isFromShard || mayBegin else { throw Self.expired }
@@ -74,7 +74,7 @@ extension ShardMachine {
                 replies += session.count
             }
         }
-        guard replies < settings.sessionRepliesMax else { throw Self.tooManyReplies }
+        guard replies < settings.sessionRepliesMax || request.isOldestMessage else { throw Self.tooManyReplies }
         return .none
     }
 
@@ -134,6 +134,11 @@ extension ShardMachine {
     private static let tooManyReplies = Failure(
         .overloaded, "the client has too many unacknowledged requests; it must acknowledge some first",
         retryAfterMilliseconds: 100)
+}
+
+extension SessionRequest {
+    /// The sending shard can acknowledge no reply before this message has one, so it must pass a full session.
+    fileprivate var isOldestMessage: Bool { isFromShard && number == acknowledgedBelow }
 }
 
 extension StoredReply {

@@ -22,12 +22,9 @@ extension ShardMachine {
     package mutating func takeWork(
         at now: Instant, wall: WallTime, except holds: @autoclosure () -> SuspendedWork = SuspendedWork()
     ) -> [WorkItem] {
-        guard schedule != nil, !work.items.isEmpty else { return [] }
-        let holds = holds()
+        guard isWorking, work.count > 0 else { return [] }
         clock.read(at: now, wall: wall)
-        schedule!.release(from: work, except: holds)
-        guard schedule!.isDue(at: now, clock.time) else { return [] }
-        return schedule!.take(from: work, at: now, clock.time, except: holds)
+        return schedule!.take(from: work, at: now, clock.time, except: holds())
     }
 
     /// The number of items of each type that ever existed.
@@ -36,11 +33,16 @@ extension ShardMachine {
     }
 
     /// Timers that the owner has not fired because they are held.
-    package var heldTimers: [WorkItem] { schedule?.heldTimers(of: work) ?? [] }
+    package var heldTimers: (count: Int, oldest: Int64)? {
+        guard let end = schedule?.holds.timersBefore?.milliseconds, let timers = work[.timers]?.waiting,
+            let oldest = timers.first?.key.time, oldest < end
+        else { return nil }
+        return (timers.count(below: TimedItem(time: end)), oldest)
+    }
 
     // Mutating, as the compiler would otherwise copy the whole shard for each call.
 
-    package mutating func workItem(_ id: UInt64) -> WorkItem? { work.items[id] }
+    package mutating func workItem(_ id: UInt64) -> WorkItem? { work[id] }
 
     /// The request id of a message at its receiver.
     package mutating func request(for item: WorkItem, _ message: EntityMessage, from shard: ShardID) -> SessionRequest {
@@ -51,15 +53,23 @@ extension ShardMachine {
                 ? item.id : work.acknowledgedBelow(channel, for: item.id))
     }
 
-    /// Every item, by number, for operators.
-    package var allWork: [WorkItem] { work.items.values.sorted { $0.id < $1.id } }
+    /// Every item, by number, for tests.
+    package var allWork: [WorkItem] { work.items() }
+
+    /// A page of items, by number.
+    package func workItems(_ filter: WorkFilter?, after last: UInt64, isParkedOnly: Bool, limit: Int) -> [WorkItem] {
+        last < .max ? work.items(filter, from: last + 1, isParkedOnly: isParkedOnly, limit: limit) : []
+    }
+
+    /// Keeps an item's answer for the context of its follow-up.
+    package mutating func keep(_ answer: WorkAnswer, of id: UInt64) { schedule?.answers[id] = answer }
 
     /// Failed attempts of this owner.
     package func attempts(of id: UInt64) -> FailedAttempts { schedule?.attempts(of: id) ?? FailedAttempts() }
 
     /// The attempt failed: it is repeated after a pause that doubles from `first` to `longest`.
     package mutating func giveBack(_ id: UInt64, because reason: String, at now: Instant, first: Span, longest: Span) {
-        guard let item = work.items[id], let attempts = schedule?.attempts(of: id) else { return }
+        guard let item = work[id], let attempts = schedule?.attempts(of: id) else { return }
         schedule!.giveBack(
             item, because: reason, at: now, pause: min(longest, first * (1 << Int64(min(attempts.count, 20)))))
     }
@@ -91,7 +101,7 @@ extension ShardMachine {
     @inline(__always)
     func checkWork(of command: CommandRequest) throws(Failure) {
         guard let id = command.work else { return }
-        guard let item = work.items[id], !completing.contains(id),
+        guard let item = work[id], !completing.contains(id),
             TimerKey(item).map({ changingTimers[$0] == nil }) ?? true
         else {
             throw Failure(.conflict, "work \(id) of the shard is completed")
@@ -114,7 +124,7 @@ extension ShardMachine {
         _ proposal: inout Proposal, of command: CommandRequest, _ record: inout EntryRecord, floor: UInt32
     ) throws(Failure) {
         if let id = command.work {
-            if let message = proposal.outcome.refusalMessage, work.items[id]?.due == nil {
+            if let message = proposal.outcome.refusalMessage, work[id]?.due == nil {
                 proposal.actions.append(.park(Parked(work: id, reason: "\(command.name) was refused: \(message)")))
             } else if !settings.broken.contains(.followUpApart) {
                 proposal.actions.append(nextRun(of: id, besides: proposal.actions) ?? .done([id]))
@@ -125,14 +135,9 @@ extension ShardMachine {
             record.details!.metadata = try write(metadata, JSONCoder(), as: "the caller's name")
         }
         guard !proposal.actions.isEmpty else { return }
-        if command.work == nil, work.items.count >= settings.workMax,
-            growth(by: proposal.actions, of: command.entity) > 0
-        {
-            throw Failure(
-                .overloaded,
-                "the shard has \(work.items.count) messages, timers and effects waiting, and takes no command that adds to them; nothing happened. `outbox list` shows them",
-                retryAfterMilliseconds: 1_000)
-        }
+        try checkRoom(for: proposal.actions, of: command, floor: floor)
+        // A follow-up continues its item's flow. Every other command begins one.
+        let flow = if let id = command.work, let item = work[id], item.due == nil { item.order.flow } else { UInt64?(0) }
         let now = Moment(record.recordedAt)
         for (position, action) in proposal.actions.enumerated() {
             switch action {
@@ -142,8 +147,9 @@ extension ShardMachine {
                 let due = if let kept { kept } else { try schedule.next(after: now) }
                 order.after = (due - now).wholeMilliseconds
                 proposal.actions[position] = .timer(order)
+            case .tell where floor >= FormatVersion.third: proposal.actions[position].flow = flow
             case .perform(var order) where floor >= FormatVersion.third:
-                order.nonce = Self.nonce(record.details!.salt)
+                (order.nonce, order.flow) = (Self.nonce(record.details!.salt), flow)
                 proposal.actions[position] = .perform(order)
             default: break
             }
@@ -152,24 +158,8 @@ extension ShardMachine {
             proposal.actions, as: "the list of messages, timers and effects of \(command.name)")
     }
 
-    /// How many more items wait after a decision than before it.
-    private func growth(by actions: [Action], of entity: [UInt8]) -> Int {
-        var growth = 0
-        var isSet: [TimerKey: Bool] = [:]
-        for action in actions {
-            guard let key = TimerKey(action, of: entity) else {
-                growth += 1
-                continue
-            }
-            let willBeSet = if case .timer = action { true } else { false }
-            let wasSet = isSet.updateValue(willBeSet, forKey: key) ?? (newestTimer(key) != nil)
-            growth += (willBeSet ? 1 : 0) - (wasSet ? 1 : 0)
-        }
-        return growth
-    }
-
     /// A timer as of the newest proposal; nil if it is not set. A parked one has no due time.
-    private func newestTimer(_ key: TimerKey) -> (order: TimerOrder, due: Moment?)? {
+    func newestTimer(_ key: TimerKey) -> (order: TimerOrder, due: Moment?)? {
         guard changingTimers[key] != nil else {
             guard let item = work.timer(key), case .timer(let order) = item.order else { return nil }
             return (order, item.parked == nil ? item.due.map { Moment(milliseconds: $0) } : nil)
@@ -192,13 +182,13 @@ extension ShardMachine {
     /// schedule is another, or if the timer's own command sets it.
     private func keptTime(of order: TimerOrder, setBy command: CommandRequest) -> Moment? {
         let key = TimerKey(entity: String(decoding: command.entity, as: UTF8.self), name: order.name)
-        if let id = command.work, let item = work.items[id], TimerKey(item) == key { return nil }
+        if let id = command.work, let item = work[id], TimerKey(item) == key { return nil }
         return newestTimer(key).flatMap { $0.order.schedule == order.schedule ? $0.due : nil }
     }
 
     /// A timer with a schedule is completed by setting it again, unless its command has set or cancelled it.
     private func nextRun(of id: UInt64, besides actions: [Action]) -> Action? {
-        guard let item = work.items[id], let key = TimerKey(item), case .timer(let order) = item.order,
+        guard let item = work[id], let key = TimerKey(item), case .timer(let order) = item.order,
             order.schedule != nil
         else { return nil }
         return actions.contains { TimerKey($0, of: Array(item.entity.utf8)) == key } ? nil : item.order
@@ -246,11 +236,11 @@ extension ShardMachine {
             }
         }
         var (added, ended): ([WorkItem], [WorkItem]) = ([], [])
-        work.apply(actions, of: entity, at: now, changed: { added.append($0) }, ended: { ended.append($0) })
+        work.apply(actions, of: entity, in: applied.next, at: now, changed: { added.append($0) }, ended: { ended.append($0) })
         for item in ended {
             schedule?.end(item)
             completing.remove(item.id)
         }
-        if schedule != nil { for item in added where work.items[item.id] == item { schedule!.add(item) } }
+        if schedule != nil { for item in added where work[item.id] == item { schedule!.add(item) } }
     }
 }

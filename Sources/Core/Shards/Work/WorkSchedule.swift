@@ -25,27 +25,30 @@ package struct FailedAttempts: Sendable {
 
 /// The order in which a shard's owner performs its work. Not replicated: each owner builds it from the table.
 struct WorkSchedule: Sendable {
-    /// Messages and effects by their next attempt, on this node's monotonic clock.
-    private var ready: Heap<Timed> = []
-    /// Timers by the shard's time.
-    private var timers: Heap<Timed> = []
+    private var queues = [Progress(queue: .timers)]
+    /// Timers before this one were handed out or are held. The table has them in the order of their times.
+    private var nextTimer = TimedItem(time: .min)
     /// For each sender and receiver or handler, only the first item is under way, so that they arrive in order.
     private var streams: [Stream: Deque<UInt64>] = [:]
-    /// Items that were handed out and are neither completed nor given back.
-    private(set) var busy: Set<UInt64> = []
     private var attempts: [UInt64: FailedAttempts] = [:]
-    /// Due effects of paused handlers, by handler.
-    private var held: [String: [UInt64]] = [:]
-    /// Due timers that are held.
-    private var heldTimers: [UInt64] = []
+    /// As of the last `take`.
+    private(set) var holds = SuspendedWork()
+    /// For follow-ups that are being decided. The next owner sends the message again, and gets the same answer.
+    var answers: [UInt64: WorkAnswer] = [:]
 
-    /// The most items that are handed out at a time.
+    /// The most items of one queue that are handed out at a time.
     static let busyMax = 1_024
+    /// After this many failed attempts, an item is reported to operators.
+    private static let attemptsReported = 3
 
-    private struct Timed: Comparable, Sendable {
-        var time: Int64
-        var id: UInt64
-        static func < (left: Timed, right: Timed) -> Bool { (left.time, left.id) < (right.time, right.id) }
+    private struct Progress: Sendable {
+        let queue: WorkQueue
+        /// Items by their next attempt, on this node's monotonic clock. Timers only after a failed attempt.
+        var ready: Heap<TimedItem> = []
+        /// Items that were handed out and are neither completed nor given back.
+        var busy: Set<UInt64> = []
+        /// The last errors of the items that are reported.
+        var failures = SortedMap<UInt64, String>()
     }
 
     private struct Stream: Hashable, Sendable {
@@ -66,91 +69,90 @@ struct WorkSchedule: Sendable {
 
     init(_ table: WorkTable, effectsFrom start: Instant, isOrdered: Bool) {
         self.isOrdered = isOrdered
-        for id in table.items.keys.sorted() where table.items[id]!.parked == nil {
-            let item = table.items[id]!
+        for item in table.items(.outbox) where item.parked == nil {
             add(item, from: item.type == .effect ? start.nanoseconds : .min)
         }
     }
 
+    private mutating func position(of item: WorkItem) -> Int {
+        let queue = item.order.queue
+        if let position = queues.firstIndex(where: { $0.queue == queue }) { return position }
+        queues.append(Progress(queue: queue))
+        return queues.count - 1
+    }
+
     mutating func add(_ item: WorkItem, from start: Int64 = .min) {
-        if let due = item.due { return timers.insert(Timed(time: due, id: item.id)) }
-        guard let stream = Stream(item) else { return }
-        streams[stream, default: []].append(item.id)
-        if streams[stream]!.count == 1 || !isOrdered { ready.insert(Timed(time: start, id: item.id)) }
+        guard let stream = Stream(item) else { return nextTimer = min(nextTimer, item.waitingSince) }
+        let last = streams[stream]?.last
+        // A message that an operator retries has arrived before, and later ones may wait for its acknowledgement.
+        let hasArrived = item.id < last ?? 0 && item.type == .message
+        if !hasArrived { streams[stream, default: []].append(item.id) }
+        guard last == nil || hasArrived || !isOrdered else { return }
+        queues[position(of: item)].ready.insert(TimedItem(time: start, id: item.id))
     }
 
     /// The item is completed, cancelled or parked: the next one in its stream can start.
     mutating func end(_ item: WorkItem) {
-        busy.remove(item.id)
-        attempts[item.id] = nil
+        let queue = position(of: item)
+        queues[queue].busy.remove(item.id)
+        if attempts.removeValue(forKey: item.id) != nil { queues[queue].failures[item.id] = nil }
+        answers[item.id] = nil
         guard let stream = Stream(item), let place = streams[stream]?.firstIndex(of: item.id) else { return }
         streams[stream]!.remove(at: place)
         if streams[stream]!.isEmpty {
             streams[stream] = nil
         } else if place == 0 {
-            ready.insert(Timed(time: .min, id: streams[stream]![0]))
+            queues[queue].ready.insert(TimedItem(time: .min, id: streams[stream]![0]))
         }
     }
 
     /// The attempt failed: it is repeated after a pause that doubles.
     mutating func giveBack(_ item: WorkItem, because reason: String, at now: Instant, pause: Span) {
-        guard busy.remove(item.id) != nil else { return }
-        attempts[item.id] = FailedAttempts(count: self.attempts(of: item.id).count + 1, reason: reason)
-        ready.insert(Timed(time: (now + pause).nanoseconds, id: item.id))
+        let (queue, count) = (position(of: item), attempts(of: item.id).count + 1)
+        guard queues[queue].busy.remove(item.id) != nil else { return }
+        attempts[item.id] = FailedAttempts(count: count, reason: reason)
+        if count >= Self.attemptsReported { queues[queue].failures[item.id] = reason }
+        queues[queue].ready.insert(TimedItem(time: (now + pause).nanoseconds, id: item.id))
     }
 
     func attempts(of item: UInt64) -> FailedAttempts { attempts[item] ?? FailedAttempts() }
 
-    /// Items that are no longer held become due again.
-    mutating func release(from table: WorkTable, except holds: SuspendedWork) {
-        if holds.timersBefore == nil, !heldTimers.isEmpty {
-            for id in heldTimers { if let due = table.items[id]?.due { timers.insert(Timed(time: due, id: id)) } }
-            heldTimers = []
-        }
-        guard !held.isEmpty else { return }
-        for (handler, items) in held where !holds.handlers.contains(handler) {
-            for id in items { ready.insert(Timed(time: .min, id: id)) }
-            held[handler] = nil
-        }
+    /// As `Backlog.failure`.
+    func failure(in queue: WorkQueue) -> String? {
+        isPaused(queue) ? nil : queues.first { $0.queue == queue }?.failures.first?.value
     }
 
-    /// Timers that are due and held.
-    func heldTimers(of table: WorkTable) -> [WorkItem] {
-        heldTimers.compactMap { table.items[$0] }.filter { $0.parked == nil }
-    }
+    private func isPaused(_ queue: WorkQueue) -> Bool { queue.type == .effect && holds.handlers.contains(queue.target) }
 
     /// Due items; marks them as under way.
     mutating func take(from table: WorkTable, at now: Instant, _ wall: WallTime, except holds: SuspendedWork)
         -> [WorkItem]
     {
-        var result: [WorkItem] = []
-        while busy.count < Self.busyMax, let first = ready.min, first.time <= now.nanoseconds {
-            ready.removeMin()
-            guard let item = table.items[first.id], item.parked == nil else { continue }
-            if !holds.handlers.isEmpty, case .perform(let order) = item.order, holds.handlers.contains(order.effect) {
-                held[order.effect, default: []].append(item.id)
-                continue
+        if holds.timersBefore != self.holds.timersBefore { nextTimer = TimedItem(time: .min) }
+        self.holds = holds
+        var result = takeTimers(from: table, at: wall)
+        for queue in queues.indices where !isPaused(queues[queue].queue) {
+            while queues[queue].busy.count < Self.busyMax, let first = queues[queue].ready.min,
+                first.time <= now.nanoseconds
+            {
+                queues[queue].ready.removeMin()
+                guard let item = table[first.id], item.parked == nil else { continue }
+                if queues[queue].busy.insert(item.id).inserted { result.append(item) }
             }
-            guard busy.insert(item.id).inserted else { continue }
-            result.append(item)
-        }
-        while busy.count < Self.busyMax, let first = timers.min, first.time <= wall.milliseconds {
-            timers.removeMin()
-            // A timer that was replaced or cancelled since is missing, or is due at another time.
-            guard let item = table.items[first.id], item.due == first.time, item.parked == nil else { continue }
-            if let end = holds.timersBefore, first.time < end.milliseconds {
-                heldTimers.append(item.id)
-                continue
-            }
-            if busy.insert(item.id).inserted { result.append(item) }
         }
         return result
     }
 
-    /// Whether something is due: a cheap check before `take`.
-    func isDue(at now: Instant, _ wall: WallTime) -> Bool {
-        busy.count < Self.busyMax
-            && (ready.min.map { $0.time <= now.nanoseconds } ?? false
-                || timers.min.map { $0.time <= wall.milliseconds } ?? false)
+    private mutating func takeTimers(from table: WorkTable, at wall: WallTime) -> [WorkItem] {
+        guard let timers = table[.timers]?.waiting else { return [] }
+        var result: [WorkItem] = []
+        let start = max(nextTimer, TimedItem(time: holds.timersBefore?.milliseconds ?? .min))
+        for (timer, _) in timers.elements(from: start) {
+            nextTimer = timer
+            guard timer.time <= wall.milliseconds, queues[0].busy.count < Self.busyMax else { break }
+            guard attempts[timer.id] == nil, queues[0].busy.insert(timer.id).inserted else { continue }
+            if let item = table[timer.id] { result.append(item) }
+        }
+        return result
     }
 }

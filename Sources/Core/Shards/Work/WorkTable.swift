@@ -1,5 +1,4 @@
 import DequeModule
-import HeapModule
 package import HoldfastEntities
 import HoldfastJSON
 package import HoldfastPrimitives
@@ -21,11 +20,18 @@ package struct WorkItem: Codable, Hashable, Sendable {
 }
 
 extension WorkItem {
-    /// Items by number, as a checkpoint stores them. Written directly, as each checkpoint has all items and there may
-    /// be thousands.
-    static func json(of items: some Collection<WorkItem>) -> JSONText {
+    /// The item as a checkpoint stores it. Written directly, which is several times faster than `Codable`.
+    package var json: [UInt8] { Array(Self.json(of: [self]).bytes.dropFirst().dropLast()) }
+
+    package init(json: [UInt8]) throws(MalformedBytes) {
+        do throws(JSONError) { self = try JSON.read(json) { try WorkItem(reading: $0) } } catch {
+            throw MalformedBytes("a message, timer or effect cannot be read: \(error)")
+        }
+    }
+
+    static func json(of items: [WorkItem]) -> JSONText {
         JSONText(
-            checked: JSON.array(items.sorted { $0.id < $1.id }) { json, item in
+            checked: JSON.array(items) { json, item in
                 json.object { json in
                     json.member("id", item.id)
                     json.member("entity", item.entity)
@@ -38,15 +44,15 @@ extension WorkItem {
     }
 
     static func list(from json: JSONText) throws(JSONError) -> [WorkItem] {
-        try JSON.read(json.bytes) { json in
-            try json.elements().map { json in
-                WorkItem(
-                    id: try json.member("id").uint64(), entity: try json.member("entity").string(),
-                    order: try Action(json: json.member("order")),
-                    since: try json.member("since").int64(), due: try json.optionalMember("due")?.int64(),
-                    parked: try json.optionalMember("parked")?.string())
-            }
-        }
+        try JSON.read(json.bytes) { try $0.elements().map(WorkItem.init(reading:)) }
+    }
+
+    private init(reading json: JSONReader) throws {
+        self.init(
+            id: try json.member("id").uint64(), entity: try json.member("entity").string(),
+            order: try Action(json: json.member("order")), since: try json.member("since").int64(),
+            due: try json.optionalMember("due")?.int64(), parked: try json.optionalMember("parked")?.string())
+        guard order.isNewWork else { throw MalformedBytes("item \(id) is no message, timer or effect") }
     }
 }
 
@@ -54,22 +60,30 @@ extension WorkItem {
 package enum WorkType: String, CaseIterable, Sendable { case message, timer, effect }
 
 extension WorkItem {
-    package var type: WorkType {
-        switch order {
-        case .tell: .message
-        case .timer: .timer
-        default: .effect
-        }
-    }
+    package var type: WorkType { order.queue.type }
 
     /// Since when it waits: since its decision, or since it is due.
-    var waitingSince: WallTime { WallTime(milliseconds: due ?? since) }
+    var waitingSince: TimedItem { TimedItem(time: due ?? since, id: id) }
+}
+
+/// An item's number, ordered by a time.
+struct TimedItem: Comparable, Sendable {
+    var time: Int64
+    var id: UInt64 = 0
+
+    static func < (left: TimedItem, right: TimedItem) -> Bool {
+        left.time == right.time ? left.id < right.id : left.time < right.time
+    }
 }
 
 /// A timer's entity and name, which are unique.
-struct TimerKey: Hashable, Sendable {
+struct TimerKey: Hashable, Comparable, Sendable {
     var entity: String
     var name: String
+
+    static func < (left: TimerKey, right: TimerKey) -> Bool {
+        left.entity == right.entity ? left.name < right.name : left.entity < right.entity
+    }
 
     init(entity: String, name: String) {
         self.entity = entity
@@ -118,48 +132,158 @@ extension SessionRequest {
 }
 
 /// A shard's open messages, timers and effects. Depends on the log alone, so it is equal on every replica.
+///
+/// It may have a million timers, so commands, checkpoints and a new owner use its indexes and never visit all items.
 struct WorkTable: Sendable {
-    private(set) var items: [UInt64: WorkItem] = [:]
-    private var counts: [WorkType: WorkCount] = [:]
+    /// Messages, effects and parked timers.
+    private var outbox = SortedMap<UInt64, WorkItem>()
+    private var timers = SortedMap<UInt64, WorkItem>()
     /// The next item's number.
-    private(set) var next: UInt64 = 1
+    private(set) var next: UInt64
     /// A hash of the id of the cluster that assigned the newest numbers; 0 before the first.
-    private(set) var lineage: UInt64 = 0
-    private var timers: [TimerKey: UInt64] = [:]
+    private(set) var lineage: UInt64
+    /// A program has few, so they are searched one by one.
+    private(set) var queues: [QueuedItems] = []
+    private var timersByName = SortedMap<TimerKey, UInt64>()
+    private var byEntity = SortedMap<EntityKey, Void>()
+    /// The key of the hashes in `byEntity`: that of the shard's erasures, which know only the hash.
+    private var pepper: UniqueID
     /// Open messages by lane, in the order of their numbers.
     private var channels: [MessageChannel: Deque<UInt64>] = [:]
+    /// The journal has a row for each item below this number. 0 while checkpoints keep the items in their meta value.
+    private var storedBelow: UInt64 = 0
+    /// The rows that are out of date.
+    private var outdated: Set<UInt64> = []
 
-    init(items: [WorkItem] = [], next: UInt64 = 1, lineage: UInt64 = 0) {
-        self.next = next
-        self.lineage = lineage
-        for item in items.sorted(by: { $0.id < $1.id }) { insert(item) }
+    struct QueuedItems: Sendable {
+        let queue: WorkQueue
+        /// Items that proceed by themselves.
+        var waiting = SortedMap<TimedItem, Void>()
+        var parked = 0
+
+        var count: Int { waiting.count + parked }
     }
 
-    /// The part for a checkpoint. The rest can be computed, and keeping a reference to it would cause a copy at the
-    /// next change.
-    var content: WorkTable {
-        var content = WorkTable(next: next, lineage: lineage)
-        content.items = items
-        return content
+    private struct EntityKey: Comparable, Sendable {
+        var hash: UInt64
+        /// 0 if it is unknown; `timer` for a timer.
+        var flow: UInt64
+        var id: UInt64
+
+        static var timer: UInt64 { .max }
+
+        static func < (left: EntityKey, right: EntityKey) -> Bool {
+            left.hash == right.hash ? (left.flow, left.id) < (right.flow, right.id) : left.hash < right.hash
+        }
     }
+
+    /// - Parameter rows: the journal's, for the same checkpoint.
+    init(_ stored: StoredWork, rows: [WorkItem], pepper: UniqueID?) throws(MalformedBytes) {
+        guard rows.count == stored.rows ?? 0 else {
+            throw MalformedBytes(
+                "the checkpoint has \(rows.count) of its \(stored.rows ?? 0) messages, timers and effects")
+        }
+        (next, lineage, self.pepper) = (stored.next, stored.lineage, pepper ?? .zero)
+        for item in (stored.items + rows).sorted(by: { $0.id < $1.id }) { insert(item) }
+        if stored.rows != nil { storedBelow = next }
+    }
+
+    /// Adds the rows that changed since the last call to a checkpoint.
+    /// - Parameter allowsRows: false while a member may run release 0.2, which reads all items from the meta value.
+    mutating func store(in checkpoint: inout ShardCheckpoint, allowsRows: Bool) -> StoredWork {
+        guard allowsRows || storedBelow > 0 else { return StoredWork(next: next, lineage: lineage, items: items()) }
+        for id in outdated.sorted() {
+            if let item = self[id] { checkpoint.work.append(item) } else { checkpoint.workRemoved.append(id) }
+        }
+        checkpoint.work += items(from: storedBelow)
+        (storedBelow, outdated) = (next, [])
+        return StoredWork(next: next, lineage: lineage, rows: count)
+    }
+
+    // MARK: Reading
+
+    var count: Int { outbox.count + timers.count }
+
+    subscript(id: UInt64) -> WorkItem? { outbox[id] ?? timers[id] }
+    subscript(queue: WorkQueue) -> QueuedItems? { queues.first { $0.queue == queue } }
+
+    func timer(_ key: TimerKey) -> WorkItem? { timersByName[key].flatMap { self[$0] } }
+
+    /// Items in the order of their numbers.
+    func items(_ filter: WorkFilter? = nil, from first: UInt64 = 0, isParkedOnly: Bool = false, limit: Int = .max)
+        -> [WorkItem]
+    {
+        func page(_ items: some Sequence<WorkItem>) -> [WorkItem] {
+            Array(items.lazy.filter { !isParkedOnly || $0.parked != nil }.prefix(limit))
+        }
+        func page(of entity: String, flow: UInt64) -> [WorkItem] {
+            page(items(of: hash(of: entity), flows: flow...flow, from: first))
+        }
+        switch filter {
+        case .timers(let entity): return page(of: entity, flow: EntityKey.timer)
+        case .flow(let entity, let index):
+            // Items whose flow is unknown may belong to any.
+            let open = page(of: entity, flow: 0) + page(of: entity, flow: index.rawValue)
+            return (open.first { $0.parked != nil } ?? open.first).map { [$0] } ?? []
+        case .outbox, nil:
+            var found = page(outbox.elements(from: first).lazy.map { $0.value })
+            guard filter == nil, !isParkedOnly else { return found }
+            found += page(timers.elements(from: first).lazy.map { $0.value })
+            return page(found.sorted { $0.id < $1.id })
+        }
+    }
+
+    /// The number of an entity's messages and effects that are not parked.
+    func countUnderWay(of entity: String) -> Int {
+        items(of: hash(of: entity), flows: 0...EntityKey.timer - 1).count { $0.parked == nil }
+    }
+
+    private func items(of hash: UInt64, flows: ClosedRange<UInt64>, from first: UInt64 = 0) -> some Sequence<WorkItem> {
+        byEntity.elements(from: EntityKey(hash: hash, flow: flows.lowerBound, id: first)).lazy
+            .prefix { $0.key.hash == hash && $0.key.flow <= flows.upperBound }.compactMap { self[$0.key.id] }
+    }
+
+    private func hash(of entity: String) -> UInt64 { Erasure.hash(Array(entity.utf8), pepper) }
+
+    private func entityKey(of item: WorkItem) -> EntityKey {
+        EntityKey(hash: hash(of: item.entity), flow: item.due == nil ? item.order.flow ?? 0 : EntityKey.timer, id: item.id)
+    }
+
+    /// The number of items of this type; nil if there never were any.
+    func summary(of type: WorkType) -> WorkSummary? {
+        let queues = queues.filter { $0.queue.type == type }
+        guard !queues.isEmpty else { return nil }
+        return WorkSummary(
+            waiting: queues.reduce(0) { $0 + $1.waiting.count }, parked: queues.reduce(0) { $0 + $1.parked },
+            oldest: queues.compactMap { $0.waiting.first?.key.time }.min().map { WallTime(milliseconds: $0) })
+    }
+
+    /// Every message of the lane below this number is completed, so the receiver may forget its answers.
+    func acknowledgedBelow(_ channel: MessageChannel, for number: UInt64) -> UInt64 {
+        channels[channel]?.first ?? number
+    }
+
+    // MARK: Following the log
 
     /// Applies the actions of an entry of `entity`.
     /// - Parameter changed: called with new or repeated items.
     /// - Parameter ended: called with completed, cancelled or parked items.
     mutating func apply(
-        _ actions: [Action], of entity: [UInt8], at now: WallTime, changed: (WorkItem) -> Void,
+        _ actions: [Action], of entity: [UInt8], in entry: LogIndex, at now: WallTime, changed: (WorkItem) -> Void,
         ended: (WorkItem) -> Void
     ) {
-        for action in actions {
+        for var action in actions {
             switch action {
-            case .tell, .perform: changed(add(action, of: entity, at: now))
+            case .tell, .perform:
+                if action.flow == 0 { action.flow = entry.rawValue }
+                changed(add(action, of: entity, at: now))
             case .timer(let order):
                 if let old = removeTimer(order.name, of: entity) { ended(old) }
                 changed(add(action, of: entity, at: now, due: Self.sum(now.milliseconds, order.after)))
             case .cancel(let name): if let old = removeTimer(name, of: entity) { ended(old) }
             case .done(let numbers):
                 for number in numbers {
-                    guard let item = items[number] else { continue }
+                    guard let item = self[number] else { continue }
                     ended(item)
                     if let again = rearmed(item, at: now) {
                         set(again)
@@ -169,17 +293,17 @@ struct WorkTable: Sendable {
                     }
                 }
             case .park(let parked):
-                guard var item = items[parked.work] else { continue }
+                guard var item = self[parked.work] else { continue }
                 ended(item)
                 item.parked = parked.reason
                 set(item)
             case .retry(let number):
-                guard var item = items[number], item.parked != nil else { continue }
+                guard var item = self[number], item.parked != nil else { continue }
                 item.parked = nil
                 set(item)
                 changed(item)
             case .drop(let number):
-                guard let item = items[number] else { continue }
+                guard let item = self[number] else { continue }
                 remove(item)
                 ended(item)
             case .lineage(let lineage):
@@ -193,9 +317,15 @@ struct WorkTable: Sendable {
     /// Skips the numbers that erased entries used.
     mutating func skip(_ count: Int) { next &+= UInt64(count) }
 
-    /// Removes all items of the entities that `isErased` names.
-    mutating func removeAll(where isErased: (String) -> Bool, ended: (WorkItem) -> Void) {
-        for item in items.values.filter({ isErased($0.entity) }).sorted(by: { $0.id < $1.id }) {
+    /// Removes the items of an erased entity.
+    /// - Complexity: linear in all items for a shard's first erasure, which sets the key of the hashes.
+    mutating func removeAll(of erasure: Erasure, ended: (WorkItem) -> Void) {
+        if pepper != erasure.pepper {
+            (pepper, byEntity) = (erasure.pepper, SortedMap())
+            for item in items() { byEntity[entityKey(of: item)] = () }
+        }
+        let erased = items(of: erasure.entity, flows: 0...EntityKey.timer).sorted { $0.id < $1.id }
+        for item in erased {
             remove(item)
             ended(item)
         }
@@ -223,50 +353,53 @@ struct WorkTable: Sendable {
     }
 
     private mutating func insert(_ item: WorkItem) {
-        set(item)
+        mark(item, isOpen: true)
+        byEntity[entityKey(of: item)] = ()
         switch item.order {
         case .tell(let message): channels[MessageChannel(of: message), default: []].append(item.id)
-        case .timer(let order): timers[TimerKey(entity: item.entity, name: order.name)] = item.id
+        case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = item.id
         default: break
         }
     }
 
     private mutating func remove(_ item: WorkItem) {
-        items[item.id] = nil
-        counts[item.type]!.remove(item)
+        mark(item, isOpen: false)
+        byEntity[entityKey(of: item)] = nil
         switch item.order {
         case .tell(let message):
             let channel = MessageChannel(of: message)
             // It is nearly always the first.
             if let place = channels[channel]?.firstIndex(of: item.id) { channels[channel]!.remove(at: place) }
             if channels[channel]?.isEmpty == true { channels[channel] = nil }
-        case .timer(let order): timers[TimerKey(entity: item.entity, name: order.name)] = nil
+        case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = nil
         default: break
         }
     }
 
-    /// Adds or replaces an item.
+    /// Replaces an item by one that is due at another time, parked or retried.
     private mutating func set(_ item: WorkItem) {
-        if let old = items.updateValue(item, forKey: item.id) { counts[old.type]!.remove(old) }
-        counts[item.type, default: WorkCount()].add(item, among: items)
+        if let old = self[item.id] { mark(old, isOpen: false) }
+        mark(item, isOpen: true)
     }
 
-    /// The number of items of this type; nil if there never were any.
-    mutating func summary(of type: WorkType) -> WorkSummary? { counts[type]?.summary(among: items) }
-
-    func timer(_ key: TimerKey) -> WorkItem? { timers[key].flatMap { items[$0] } }
+    /// Adds an item to its table and its queue, or removes it from them.
+    private mutating func mark(_ item: WorkItem, isOpen: Bool) {
+        if item.id < storedBelow { outdated.insert(item.id) }
+        let (queue, value) = (item.order.queue, isOpen ? item : nil)
+        if queue.type == .timer, item.parked == nil { timers[item.id] = value } else { outbox[item.id] = value }
+        let position = queues.firstIndex { $0.queue == queue } ?? queues.count
+        if position == queues.count { queues.append(QueuedItems(queue: queue)) }
+        if item.parked == nil {
+            queues[position].waiting[item.waitingSince] = isOpen ? () : nil
+        } else {
+            queues[position].parked += isOpen ? 1 : -1
+        }
+    }
 
     private mutating func removeTimer(_ name: String, of entity: [UInt8]) -> WorkItem? {
-        guard !timers.isEmpty,
-            let item = timer(TimerKey(entity: String(decoding: entity, as: UTF8.self), name: name))
-        else { return nil }
-        remove(item)
+        let item = timer(TimerKey(entity: String(decoding: entity, as: UTF8.self), name: name))
+        if let item { remove(item) }
         return item
-    }
-
-    /// Every message of the lane below this number is completed, so the receiver may forget its answers.
-    func acknowledgedBelow(_ channel: MessageChannel, for number: UInt64) -> UInt64 {
-        channels[channel]?.first ?? number
     }
 
     /// Saturates.
@@ -286,39 +419,12 @@ package struct WorkSummary: Hashable, Sendable {
     package var oldest: WallTime?
 }
 
-/// Updates a `WorkSummary` with every change, as there may be too many items to count them on demand.
-struct WorkCount: Sendable {
-    private var waiting = 0
-    private var parked = 0
-    /// Waiting items by time. Finished ones stay until they reach the top, or until they outnumber the others.
-    private var times: Heap<Waiting> = []
-
-    private struct Waiting: Comparable, Sendable {
-        var since: WallTime
-        var id: UInt64
-
-        static func < (left: Waiting, right: Waiting) -> Bool { (left.since, left.id) < (right.since, right.id) }
-
-        func isCurrent(among items: [UInt64: WorkItem]) -> Bool {
-            guard let item = items[id] else { return false }
-            return item.parked == nil && item.waitingSince == since
-        }
-    }
-
-    /// - Parameter items: all items, including this one.
-    mutating func add(_ item: WorkItem, among items: [UInt64: WorkItem]) {
-        guard item.parked == nil else { return parked += 1 }
-        waiting += 1
-        if times.count > 2 * waiting + 64 { times = Heap(times.unordered.filter { $0.isCurrent(among: items) }) }
-        times.insert(Waiting(since: item.waitingSince, id: item.id))
-    }
-
-    mutating func remove(_ item: WorkItem) {
-        if item.parked == nil { waiting -= 1 } else { parked -= 1 }
-    }
-
-    mutating func summary(among items: [UInt64: WorkItem]) -> WorkSummary {
-        while let first = times.min, !first.isCurrent(among: items) { times.removeMin() }
-        return WorkSummary(waiting: waiting, parked: parked, oldest: times.min?.since)
-    }
+/// What a checkpoint's meta value says about the shard's work.
+struct StoredWork: Sendable {
+    var next: UInt64 = 1
+    var lineage: UInt64 = 0
+    /// All items, below format floor 3.
+    var items: [WorkItem] = []
+    /// From floor 3 on: the number of items in the journal's table, so that a missing row is noticed.
+    var rows: Int?
 }

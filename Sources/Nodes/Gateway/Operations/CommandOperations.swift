@@ -10,7 +10,7 @@ extension HTTPOperation {
     static let commands: [HTTPOperation] = [
         HTTPOperation(
             .post, "/v1/entities/{kind}/{id}/{command}", id: "{kind}-{command}", "Send “{command}” to one {kind}",
-            role: .write, scope: .command, label: "command", parameters: [.idempotencyKey, .ifMatch],
+            role: .write, scope: .command, label: "command", parameters: [.flowLimit, .idempotencyKey, .ifMatch],
             body: .required("{payload}"), responses: commandResponses, isLimitedByShard: true, handler: command),
         HTTPOperation(
             .get, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}-get",
@@ -31,6 +31,9 @@ extension Parameter {
         "Idempotency-Key", in: .header,
         "The command takes effect once under this key, and every retry gets the first answer.",
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
+    fileprivate static let flowLimit = Parameter(
+        "wait", "Seconds to wait for the end of the command's messages and effects, and of the commands that follow them.",
+        .integer(in: 0...60))
     fileprivate static let ifMatch = Parameter(
         "If-Match", in: .header, "Nothing happens unless the entity is at this revision: the ETag of its state.",
         .matching(#"("[0-9]{1,19}"|\*)"#))
@@ -39,6 +42,9 @@ extension Parameter {
 private let receipt = JSONValue.record(["shard": .text, "index": .count, "term": .count, "revision": .count])
 private let commandResponses = Responses.common.errors(413, 415)
     .adding(200, "Durable on a majority of the shard's replicas", .record(["reply": "{reply}", "receipt": receipt]))
+    .adding(
+        202, "Durable, but what it began has not ended: retry under the same key to wait again",
+        .record(["reply": "{reply}", "receipt": receipt, "unfinished": .text]))
     .adding(409, "The key was used for another command")
     .adding(412, "The entity's revision does not fit If-Match or If-None-Match")
     .adding(422, "The entity refused", .error(["refusal": "{refusal}"]))
@@ -50,12 +56,24 @@ private func command(_ request: APIRequest) async throws -> Answer {
     try EntityID.validate(target.id)
     let key = try idempotencyKey(request.fields)
     let revision = try expectedRevision(request.fields)
+    let wait = target.query.isEmpty ? nil : try request.number(.flowLimit)
     var command = EntityCommand(
         kind: target.kind, entity: target.id, name: target.name, payload: try await request.body(), request: key,
         expectedRevision: revision, caller: request.caller?.name)
     command.traceparent = request.fields[.traceparent].flatMap(Traceparent.init)
     switch CommandResponse(await request.loop.perform(.command(command)), kind: target.kind) {
-    case .replied(let receipt): return Answer(type: "application/json", json(of: receipt))
+    case .replied(let receipt):
+        if let wait {
+            do throws(Failure) {
+                try await request.backend.waitForFlow(
+                    of: target.id, in: receipt.shard, at: receipt.index, timeout: .seconds(wait))
+            } catch {
+                var body = json(of: receipt)
+                body.insert(contentsOf: #","unfinished":"#.utf8 + JSONValue.string(error.message).serialized(), at: body.count - 1)
+                return Answer(.accepted, type: "application/json", body)
+            }
+        }
+        return Answer(type: "application/json", json(of: receipt))
     case .refused(let json, let message):
         var error = GatewayError(.unprocessableContent, "refused", message)
         error.refusal = JSONText(checked: json)

@@ -28,7 +28,9 @@ internal import NIOCore
 /// detect repetitions.
 public struct EffectHandlers: Sendable {
     typealias Handler = @Sendable (_ payload: [UInt8], _ run: EffectCall) async throws -> Void
-    var handlers: [String: Handler] = [:]
+    var handlers: [String: @Sendable (_ payload: [UInt8], _ run: EffectCall, _ node: Node) async throws -> Void] = [:]
+    /// Set in the copy that a node's loop has, until the node closes.
+    var node: Node?
 
     /// Creates an empty set.
     public init() {}
@@ -37,12 +39,21 @@ public struct EffectHandlers: Sendable {
     public mutating func handle<E: Effect>(
         _: E.Type, _ body: @escaping @Sendable (_ effect: E, _ run: EffectCall) async throws -> Void
     ) {
-        handlers[E.name] = { payload, run in
+        handle(E.self) { effect, run, _ in try await body(effect, run) }
+    }
+
+    /// The same for a handler that reads or changes entities, through the node that runs it.
+    ///
+    /// Send commands with `requestID: run.key`, so that a repeated attempt does not repeat them.
+    public mutating func handle<E: Effect>(
+        _: E.Type, _ body: @escaping @Sendable (_ effect: E, _ run: EffectCall, _ node: Node) async throws -> Void
+    ) {
+        handlers[E.name] = { payload, run, node in
             let effect: E
             do throws(JSONError) { effect = try JSON.decode(E.self, from: payload) } catch {
                 throw EffectFailure.givenUp("\(E.name) cannot be read: \(error)")
             }
-            try await body(effect, run)
+            try await body(effect, run, node)
         }
     }
 }
@@ -120,7 +131,12 @@ extension NodeLoop {
                 effectEnded(run, .failed("this node's program has no handler “\(run.effect)”"))
             }
         }
-        EffectAttempt.begin(handler, run, on: loop) { end in bound.value.effectEnded(run, end) }
+        let attempt: EffectHandlers.Handler = { [node = effects.node] payload, call in
+            // The loop runs for a moment before its node exists.
+            guard let node else { throw EffectFailure.later(.milliseconds(100)) }
+            try await handler(payload, call, node)
+        }
+        EffectAttempt.begin(attempt, run, on: loop) { end in bound.value.effectEnded(run, end) }
     }
 
     private func effectEnded(_ run: EngineOutputs.EffectRun, _ end: EffectEnd) {

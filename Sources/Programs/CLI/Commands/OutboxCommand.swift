@@ -40,7 +40,7 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
                 }
             for kind in kinds {
                 let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
-                items += try await questions.work(isParkedOnly: parked) { $0.isInOutbox }.map {
+                items += try await questions.work(.outbox, isParkedOnly: parked).map {
                     WorkDocument($0.shard, $0.work)
                 }
             }

@@ -93,7 +93,7 @@ extension JournalFile {
                     "entry \(entry.index) of term \(entry.term) does not follow entry \(last.index) of term \(last.term) in "
                         + group.name)
             }
-            if version < Migrations.newest, entry.hasDetails { try useNewestVersion() }
+            if version < Migrations.details, entry.hasDetails { try raiseVersion(to: Migrations.details) }
             statement.bind(2, entry.term.rawValue)
             hashes.append(try JournalRow.write(entry, at: nextPosition, with: statement))
             nextPosition += 1
@@ -105,9 +105,9 @@ extension JournalFile {
     }
 
     /// Marks the file as unreadable for older versions, from the current transaction on.
-    private func useNewestVersion() throws(JournalError) {
-        try connection.execute("PRAGMA user_version = \(Migrations.newest)")
-        version = Migrations.newest
+    private func raiseVersion(to newer: Int) throws(JournalError) {
+        try connection.execute("PRAGMA user_version = \(newer)")
+        version = newer
     }
 
     /// Deletes the entries from `from` on, and shortens the segments that listed them.
@@ -259,6 +259,16 @@ extension JournalFile {
         statements.deleteKeys.bind(1, replica)
         statements.deleteKeys.bind(2, state.keysForgottenThrough.rawValue)
         try statements.deleteKeys.run()
+        if version < Migrations.workRows, !state.work.isEmpty {
+            try raiseVersion(to: Migrations.workRows)
+            try JournalSchema.updateViews(connection)
+        }
+        for id in state.workRemoved {
+            statements.deleteWork.bind(1, replica)
+            statements.deleteWork.bind(2, id)
+            try statements.deleteWork.run()
+        }
+        for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
     }
 }
 

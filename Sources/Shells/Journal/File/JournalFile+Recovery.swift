@@ -10,7 +10,7 @@ extension JournalFile {
     /// Entity states and request keys are loaded later. Call it once, before the first write.
     ///
     /// - Throws: `.corrupt` with the place, if anything does not fit together. Nothing is skipped or repaired.
-    /// - Complexity: the rows since the last flush of positions, the entries after the checkpoints, and the sessions.
+    /// - Complexity: the rows since the last flush of positions, the entries after the checkpoints, sessions and work.
     public func recover() throws(JournalError) -> Recovery {
         precondition(!hasRecovered, "the journal is recovered twice")
         var recovering = Recovering()
@@ -37,7 +37,7 @@ extension JournalFile {
         final class Group {
             let replica: StoredGroup
             var checkpoint = CheckpointRow(initial: .none)
-            var sessions: [SessionRow] = []
+            var shard = RestoredShard.newborn
             /// Entries after the checkpoint that were written before the last flush of positions.
             var flushed: [Entry] = []
             var tail: [Entry] = []
@@ -50,7 +50,7 @@ extension JournalFile {
                     log: RestoredLog(
                         term: replica.term, vote: replica.vote, base: checkpoint.point, entries: flushed + tail,
                         commit: replica.commit, firstAvailable: replica.first, promised: replica.promised),
-                    shard: checkpoint.restored(sessions))
+                    shard: shard)
             }
         }
 
@@ -86,6 +86,8 @@ extension JournalFile {
             let (number, checkpoint) = try CheckpointRow.read(row, path: path)
             guard let group = recovering.groups[number] else { continue }
             group.checkpoint = checkpoint
+            group.shard = checkpoint.restored([])
+            group.shard.work = try StateRows.work(of: number, connection, path: path)
             group.replica.base = LogPoint(checkpoint.point)
             group.replica.descriptor.configuration = checkpoint.point.configuration
             found += 1
@@ -96,7 +98,7 @@ extension JournalFile {
         let session = try connection.prepare("SELECT \(StateRows.sessionColumns) FROM sessions")
         while try session.step() {
             guard let group = recovering.groups[session.integer(0)] else { continue }
-            group.sessions.append(try StateRows.session(session, path: path))
+            group.shard.sessions.append(try StateRows.session(session, path: path))
         }
     }
 

@@ -331,6 +331,8 @@ struct WriterStatements {
     let deleteSession: Statement
     let replaceKey: Statement
     let deleteKeys: Statement
+    let replaceWork: Statement
+    let deleteWork: Statement
     let replaceDiscard: Statement
 
     init(_ connection: Connection) throws(JournalError) {
@@ -353,6 +355,8 @@ struct WriterStatements {
         deleteSession = try connection.prepare("DELETE FROM sessions WHERE replica = ?1 AND client = ?2")
         replaceKey = try connection.prepare(StateRows.replaceKey)
         deleteKeys = try connection.prepare("DELETE FROM request_keys WHERE replica = ?1 AND log_index <= ?2")
+        replaceWork = try connection.prepare(StateRows.replaceWork)
+        deleteWork = try connection.prepare("DELETE FROM work WHERE replica = ?1 AND id = ?2")
         replaceDiscard = try connection.prepare(
             "INSERT OR REPLACE INTO discards (replica, before_index) VALUES (?1, ?2)")
     }

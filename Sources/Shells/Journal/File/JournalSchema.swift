@@ -31,9 +31,17 @@ enum JournalSchema {
     /// each new definition, by which a release with other views tells it from a damaged one.
     static func updateViews(_ connection: Connection, to sql: String = Migrations.views) throws(JournalError) {
         let found = try definitions(connection)
-        let changed = try views(createdBy: [sql]).filter { found[$0.key] != $0.value }
+        var wanted = try views(createdBy: [sql])
+        if try connection.userVersion() < Migrations.workRows {
+            // Release 0.2 can still open the file, and would report other definitions as damage.
+            let shipped = try views(createdBy: Migrations.all.map(\.sql))
+            for name in ["messages", "timers", "effects"] { wanted[name] = shipped[name] }
+            wanted["open_work"] = nil
+        }
+        let changed = wanted.filter { found[$0.key] != $0.value }
         guard !changed.isEmpty else { return }
-        try connection.execute("BEGIN IMMEDIATE")
+        // It may be part of a batch's transaction.
+        try connection.execute("SAVEPOINT views")
         try connection.execute(
             "CREATE TABLE IF NOT EXISTS view_definitions (name TEXT PRIMARY KEY, sql TEXT NOT NULL) STRICT")
         let copy = try connection.prepare("INSERT OR REPLACE INTO view_definitions VALUES (?1, ?2)")
@@ -44,7 +52,7 @@ enum JournalSchema {
             try copy.run()
         }
         KillPoint.pass(.migration)
-        try connection.execute("COMMIT")
+        try connection.execute("RELEASE views")
     }
 
     /// Describes the views that are neither current nor as a migration or `updateViews` left them. Ignores users' views.

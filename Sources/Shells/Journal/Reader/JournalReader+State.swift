@@ -110,6 +110,7 @@ extension JournalReader {
             let key = try connection.prepare(
                 "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
             while try key.step() { state.keys.append(try StateRows.key(key, replica, path: path)) }
+            state.work = try StateRows.work(of: replica, connection, path: path)
             return WholeCheckpoint(point: found.point, state: state)
         }
     }

@@ -1,7 +1,8 @@
+import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastShards
 
-/// Rows of `entities`, `sessions` and `request_keys`: a replica's state as of its checkpoint. Each row has a checksum.
+/// Rows of `entities`, `sessions`, `request_keys` and `work`: a replica's state as of its checkpoint. Each has a checksum.
 enum StateRows {
     static let replaceEntity = """
         INSERT OR REPLACE INTO entities (replica, entity, revision, state, unapplied, checksum, version)
@@ -49,6 +50,42 @@ enum StateRows {
         sum.mix(state.state)
         sum.mix(state.unapplied)
         if let version = state.version { sum.mix(Int64(version)) }
+        return sum.value
+    }
+
+    // MARK: Messages, timers and effects
+
+    static let replaceWork = "INSERT OR REPLACE INTO work (replica, id, item, checksum) VALUES (?1, ?2, ?3, ?4)"
+
+    static func write(_ item: WorkItem, _ replica: Int64, with statement: Statement) throws(JournalError) {
+        let json = item.json
+        statement.bind(1, replica)
+        statement.bind(2, item.id)
+        statement.bindText(3, copying: json)
+        statement.bind(4, checksum(replica, work: item.id, json))
+        try statement.run()
+    }
+
+    /// All rows of a replica.
+    static func work(of replica: Int64, _ connection: Connection, path: String) throws(JournalError) -> [WorkItem] {
+        guard try connection.userVersion() >= Migrations.workRows else { return [] }
+        var items: [WorkItem] = []
+        let row = try connection.prepare("SELECT id, item, checksum FROM work WHERE replica = \(replica) ORDER BY id")
+        while try row.step() {
+            let (id, json) = (row.unsigned(0), row.bytes(1))
+            guard row.unsigned(2) == checksum(replica, work: id, json), let item = try? WorkItem(json: json) else {
+                throw .corrupt(path, "the checksum of item \(id) of replica \(replica) in table `work` is wrong")
+            }
+            items.append(item)
+        }
+        return items
+    }
+
+    private static func checksum(_ replica: Int64, work id: UInt64, _ json: [UInt8]) -> UInt64 {
+        var sum = RowChecksum("work")
+        sum.mix(replica)
+        sum.mix(id)
+        sum.mix(json)
         return sum.value
     }
 
