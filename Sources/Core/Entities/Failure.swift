@@ -78,6 +78,10 @@ extension Failure.Code {
     public static let notFound = Self("not-found")
     /// A limit was reached; nothing was done.
     public static let overloaded = Self("overloaded")
+    /// The command would add to a shard's messages, effects or timers, which are at their bound; nothing was done.
+    public static let backlogFull = Self("backlog-full")
+    /// The command took effect, but its messages and effects have not ended yet.
+    public static let unfinished = Self("unfinished")
     /// No node that could answer was reached.
     public static let unavailable = Self("unavailable")
     /// The deadline passed.

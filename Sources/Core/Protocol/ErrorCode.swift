@@ -32,6 +32,10 @@ package struct ErrorCode: Sendable {
         ErrorCode("already-acknowledged", 409, [69], "The command took effect earlier; its answer is forgotten."),
         ErrorCode("already-founded", 409, [65], "The cluster exists: start the node with --seed."),
         ErrorCode(
+            "backlog-full", 503, [69],
+            "The shard's messages to one kind, effects for one handler, or timers are at their bound: see `outbox list`."
+        ),
+        ErrorCode(
             "bad-expression", 400, [64],
             "A list's `where` or `select` is not an SQLite expression, or uses a forbidden feature."),
         ErrorCode(
@@ -145,6 +149,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("unauthorized", 401, [], "The request has no valid token."),
         ErrorCode("unavailable", 503, [69], "No node that could answer was reached."),
         ErrorCode("unchecked", nil, [69], "Some journals could not be checked; the others are sound."),
+        ErrorCode("unfinished", 504, [75], "The command took effect, but what it began has not ended: wait again."),
         ErrorCode("unknown-command", 404, [66], "The kind has no such command."),
         ErrorCode("unknown-format", 409, [65], "The cluster uses formats that this program does not know: upgrade it."),
         ErrorCode("unknown-kind", 404, [66], "The cluster has no such kind."),

@@ -10,6 +10,8 @@ public struct ShardQuestion: Hashable, Sendable {
     public var topic: Topic
     /// The owner answers, except for events with `.local`, which any replica answers.
     public var consistency: ReadConsistency
+    /// Narrows `.work`, from wire version 3 on.
+    package var workFilter: WorkFilter?
 
     public enum Topic: Hashable, Sendable {
         /// Entities, as an `EntityPage`.
@@ -145,6 +147,10 @@ extension ByteWriter {
         writeShort(question.kind)
         write(question.shard)
         write(question.consistency)
+        if let filter = question.workFilter {
+            write(UInt8(12))
+            filter.write(to: &self)
+        }
         switch question.topic {
         case .entities(let selection):
             write(UInt8(1))
@@ -205,11 +211,16 @@ extension ByteReader {
     mutating func readShardQuestion() throws(MalformedBytes) -> ShardQuestion {
         let (kind, shard) = (try readShortString(), try read(UInt32.self))
         let consistency = try readConsistency()
-        return ShardQuestion(kind: kind, shard: shard, topic: try readTopic(), consistency: consistency)
+        let tag = try read(UInt8.self)
+        let filter = tag == 12 ? try WorkFilter(from: &self) : nil
+        let topic = try readTopic(filter == nil ? tag : try read())
+        var question = ShardQuestion(kind: kind, shard: shard, topic: topic, consistency: consistency)
+        question.workFilter = filter
+        return question
     }
 
-    private mutating func readTopic() throws(MalformedBytes) -> ShardQuestion.Topic {
-        switch try read(UInt8.self) {
+    private mutating func readTopic(_ tag: UInt8) throws(MalformedBytes) -> ShardQuestion.Topic {
+        switch tag {
         case 1:
             return .entities(
                 EntitySelection(

@@ -63,6 +63,7 @@ public final class Node: ClusterAccess, Service {
         security = parts.security
         certificates = parts.security.map { CertificateWatch($0, logger: configuration.logger) }
         certificates?.start(on: loop)
+        loop.execute { [self] in core.value.effects.node = self }
         guard configuration.engine.retainedEntries != nil else { return }
         let watch = ConsumerWatch(table: ConsumerTable(self, timeout: .seconds(10))) { [loop, core] consumed in
             loop.execute { core.value.engine.noteConsumed(consumed) }
@@ -162,6 +163,7 @@ public final class Node: ClusterAccess, Service {
         consumers.withLock { $0 }?.cancel()
         try? await loop.flatSubmit {
             core.value.stop()
+            core.value.effects.node = nil
             return core.value.transport.close()
         }.get()
         let journal = journal

@@ -149,10 +149,11 @@ extension Engine {
         let (entities, keys) = (state.entities.count - staging.entitiesStored, state.keys.count - staging.keysStored)
         let rows = settings.checkpointRowsPerBatch
         defer { acknowledgePieces(of: replica) }
-        guard entities + keys > rows else {
+        guard entities + keys + state.work.count - staging.workStored > rows else {
             if staging.hasParts {
                 replica.transfers.staging!.state!.entities.removeFirst(staging.entitiesStored)
                 replica.transfers.staging!.state!.keys.removeFirst(staging.keysStored)
+                replica.transfers.staging!.state!.work = Array(state.work[staging.workStored...])
             }
             replica.transfers.staging!.stage = .stored
             return
@@ -162,12 +163,14 @@ extension Engine {
             keysForgottenThrough: state.keysForgottenThrough, meta: [])
         part.entities = Array(state.entities[staging.entitiesStored...].prefix(rows))
         part.keys = Array(state.keys[staging.keysStored...].prefix(rows - part.entities.count))
+        part.work = Array(state.work[staging.workStored...].prefix(rows - part.entities.count - part.keys.count))
         if !staging.hasParts { disk.batch.stage(replica.group, nil) }
         disk.batch.stage(replica.group, part)
         disk.after.parts.append((replica.group, staging.digest))
         replica.transfers.staging!.hasParts = true
         replica.transfers.staging!.entitiesStored += part.entities.count
         replica.transfers.staging!.keysStored += part.keys.count
+        replica.transfers.staging!.workStored += part.work.count
     }
 
     func partStored(_ group: GroupID, digest: UInt64) {
@@ -205,7 +208,10 @@ extension Engine {
             return fail("group \(replica.group) took in a checkpoint at \(point.index) that is not here")
         }
         replica.transfers.staging = nil
-        if settings.broken.contains(.forgetIDsAtSnapshot) { (state.sessions, state.keys) = ([], []) }
+        if settings.broken.contains(.forgetIDsAtSnapshot) {
+            (state.sessions, state.keys) = ([], [])
+            state.parsed?.restored.sessions = []
+        }
         disk.batch.installSnapshot(replica.group, at: point, state)
         disk.after.installations.append((replica.group, point.index))
         replica.transfers.installing = point.index
@@ -219,8 +225,8 @@ extension Engine {
             return
         }
         do throws(MalformedBytes) {
-            replica.shard = try ShardMachine(
-                runtime: replica.shard!.runtime, settings: settings.shard, restored: RestoredShard(state))
+            let parsed = if let parsed = state.parsed { parsed } else { try ParsedShard(RestoredShard(state)) }
+            replica.shard = ShardMachine(runtime: replica.shard!.runtime, settings: settings.shard, parsed)
         } catch {
             fail("the checkpoint of group \(replica.group) cannot be read: \(error)")
         }
@@ -245,7 +251,9 @@ public struct CheckpointArrival: Sendable {
     /// Nil if it is damaged.
     public func verified() -> ShardCheckpoint? {
         guard isTrusted || Checksum.xxh64(bytes, seed: 0) == digest else { return nil }
-        return try? ShardCheckpoint(encoded: bytes)
+        guard var state = try? ShardCheckpoint(encoded: bytes) else { return nil }
+        state.parsed = try? ParsedShard(RestoredShard(state))
+        return state
     }
 }
 
@@ -278,6 +286,7 @@ private struct CheckpointStaging {
     /// Rows that are already in the journal.
     var entitiesStored = 0
     var keysStored = 0
+    var workStored = 0
     var hasParts = false
 
     /// Adds the piece if it is the next one.
@@ -305,5 +314,6 @@ extension RestoredShard {
         self.init(
             index: state.index, term: state.term, checksum: state.checksum, sessions: state.sessions,
             forgottenOpened: state.forgottenOpened, keysForgottenThrough: state.keysForgottenThrough, meta: state.meta)
+        work = state.work
     }
 }

@@ -44,7 +44,8 @@ extension Engine {
             replica.checkpoints.hasMissedComparison = false
             replica.checkpoints.hasLast = isStopping
             if replica.directory != nil { return checkpointDirectory(replica) }
-            guard let point = replica.raft.snapshotPoint(at: replica.applied), replica.shard!.beginCheckpoint() != nil
+            guard let point = replica.raft.snapshotPoint(at: replica.applied),
+                replica.shard!.beginCheckpoint(floor: formatFloor) != nil
             else { continue }
             return advanceCheckpoint(replica, to: point)
         }
@@ -88,7 +89,7 @@ extension Engine {
         guard membership.isRestored, !isStopping, mayServe(replica) else { return }
         guard replica.checkpoints.stage == .idle, replica.transfers.installing == nil,
             let point = replica.raft.snapshotPoint(at: replica.applied),
-            replica.shard!.beginCheckpoint() != nil
+            replica.shard!.beginCheckpoint(floor: formatFloor) != nil
         else { return replica.checkpoints.hasMissedComparison = true }
         replica.checkpoints.dirtySince = nil
         advanceCheckpoint(replica, to: point)

@@ -193,14 +193,6 @@ extension Engine {
     public var isServing: Bool { isReady && unservedKinds.isEmpty }
 }
 
-extension HeldTimers {
-    /// Nil if there are none.
-    fileprivate init?(_ items: [WorkItem]) {
-        guard let oldest = items.compactMap(\.due).min() else { return nil }
-        self.init(count: items.count, oldest: oldest)
-    }
-}
-
 extension Engine {
     func answerVersions(_ pending: OpenRequest, _ replica: Replica) {
         guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
@@ -214,7 +206,7 @@ extension Engine {
             quarantined: sorted.map {
                 ShardCode.Quarantined(entity: String(decoding: $0.key, as: UTF8.self), reason: $0.value)
             },
-            effects: effectHandlers, heldTimers: HeldTimers(shard.heldTimers))
+            effects: effectHandlers, heldTimers: shard.heldTimers.map(HeldTimers.init(count:oldest:)))
         respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
     }
 

@@ -322,6 +322,7 @@ final class Verifier {
                 if let replay, part.has(row.borrowed(0)) { replay.take(entity, of: replica) }
             }
             replay?.endRows(of: replica)
+            do throws(JournalError) { try reader.checkWork(of: replica) } catch { found.note(error) }
             found.sessions += try count(StateRows.sessionColumns, "sessions", replica) { row throws(JournalError) in
                 _ = try StateRows.session(row, path: reader.path)
             }

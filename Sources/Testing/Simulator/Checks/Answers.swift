@@ -133,7 +133,7 @@ extension Simulation {
             return fail(
                 "caller \(number) was told that it had acknowledged what it still asks for: \(operation.request.map { "\($0)" } ?? "")"
             )
-        case .unknownKind: break
+        case .unknownKind, .backlogFull: break
         default:
             guard failure.outcome != .invalid else {
                 return fail("caller \(number) was told that its request was at fault: \(failure.failure)")

@@ -263,10 +263,16 @@ extension Simulation {
 
     /// Every checkpoint must equal a replay of the log: states, sessions, keys.
     private func checkReplay(_ group: GroupID) {
+        for floor in FormatVersion.second...FormatVersion.third { checkReplay(group, floor: floor) }
+    }
+
+    /// Checks those that store work as this format floor does. Replicas learn of a new floor at different entries.
+    private func checkReplay(_ group: GroupID, floor: UInt32) {
         let log = watch.log(group)
         let written = hosts.filter { !$0.isDamaged }.compactMap { host in
             host.disk.groups[group].map { (host, $0) }
         }.filter { $0.1.base.index > .zero && $0.1.base.index.rawValue <= log.count }
+            .filter { $0.1.tables.meta.text.contains(#""work":"#) == (floor < FormatVersion.third) }
             .sorted { $0.1.base.index < $1.1.base.index }
         guard !written.isEmpty else { return }
         do throws(MalformedBytes) {
@@ -276,7 +282,7 @@ extension Simulation {
                 while machine.applied < disk.base.index {
                     _ = try machine.apply(log[Int(machine.applied.rawValue)])
                 }
-                checkpoint(&machine, into: &tables)
+                checkpoint(&machine, into: &tables, floor: floor)
                 var stored = disk.tables
                 if let entity = undetectableWrongState(of: host, group) {
                     stored.states[entity] = tables.states[entity]
@@ -292,8 +298,8 @@ extension Simulation {
         }
     }
 
-    private func checkpoint(_ machine: inout ShardMachine, into tables: inout SimulatedDisk.Tables) {
-        guard let index = machine.beginCheckpoint() else { return }
+    private func checkpoint(_ machine: inout ShardMachine, into tables: inout SimulatedDisk.Tables, floor: UInt32) {
+        guard let index = machine.beginCheckpoint(floor: floor) else { return }
         while true {
             let loads = machine.loadsForCheckpoint(limit: 1_024)
             guard !loads.isEmpty else { break }

@@ -70,6 +70,7 @@ struct SimulatedDisk {
         var forgottenOpened: Int64 = .min
         var keysForgottenThrough: LogIndex = .zero
         var meta: [UInt8] = []
+        var work: [UInt64: WorkItem] = [:]
         var term: Term = .zero
         var checksum: UInt64 = 0
     }
@@ -193,11 +194,12 @@ struct SimulatedDisk {
                 term: group.term, vote: group.vote, base: group.base, entries: Array(group.entries.dropFirst(start)),
                 commit: group.commit, firstAvailable: group.before.index.next, promised: group.promised)
             let tables = group.tables
-            let shard = RestoredShard(
+            var shard = RestoredShard(
                 index: group.base.index, term: tables.term, checksum: tables.checksum,
                 sessions: tables.sessions.keys.sorted().map { tables.sessions[$0]! },
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
+            shard.work = Array(tables.work.values)
             recovered.append(
                 RecoveredGroup(
                     descriptor: group.descriptor, log: log, shard: shard,
@@ -365,6 +367,8 @@ extension SimulatedDisk.Tables {
         forgottenOpened = checkpoint.forgottenOpened
         keysForgottenThrough = checkpoint.keysForgottenThrough
         meta = checkpoint.meta
+        for id in checkpoint.workRemoved { work[id] = nil }
+        for item in checkpoint.work { work[item.id] = item }
         term = checkpoint.term
         checksum = checkpoint.checksum
     }
@@ -376,6 +380,7 @@ extension SimulatedDisk.Tables {
             keysForgottenThrough: keysForgottenThrough, meta: meta)
         let entities = states.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         checkpoint.entities = entities.map { EntityRow(entity: $0.key, stored: $0.value) }
+        checkpoint.work = work.values.sorted { $0.id < $1.id }
         checkpoint.sessions = sessions.keys.sorted().map { sessions[$0]! }
         checkpoint.keys = keys.values.sorted { ($0.reply.index, $0.reply.term) < ($1.reply.index, $1.reply.term) }
         return checkpoint
