@@ -222,7 +222,8 @@ extension ShardWork {
 }
 
 extension Engine {
-    func listWork(_ pending: OpenRequest, _ replica: Replica, _ filter: WorkFilter?, after: UInt64, isParkedOnly: Bool) {
+    func listWork(_ pending: OpenRequest, _ replica: Replica, _ filter: WorkFilter?, after: UInt64, isParkedOnly: Bool)
+    {
         guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
         let items = shard.workItems(filter, after: after, isParkedOnly: isParkedOnly, limit: ShardWork.pageMax)
         let list = items.compactMap { ShardWork($0, shard.attempts(of: $0.id)) }

@@ -48,7 +48,8 @@ package struct KindQuestions: Sendable {
     /// Open messages, timers and effects; for each shard in the order of their decisions.
     /// - Parameter limit: for all shards together.
     package func work(
-        _ filter: WorkFilter? = nil, isParkedOnly: Bool = false, limit: Int = .max, where isWanted: (ShardWork) -> Bool = { _ in true }
+        _ filter: WorkFilter? = nil, isParkedOnly: Bool = false, limit: Int = .max,
+        where isWanted: (ShardWork) -> Bool = { _ in true }
     ) async throws(Failure) -> [(shard: ShardID, work: ShardWork)] {
         var found: [(ShardID, ShardWork)] = []
         for number in 0..<shards {

@@ -143,6 +143,11 @@ extension EntitySlot {
     }
 }
 
+extension ShardCheckpoint {
+    /// The number of rows of work that belong to a checkpoint with this meta value.
+    package static func workRows(in meta: [UInt8]) -> Int? { (try? ShardMeta(json: meta))?.work.rows }
+}
+
 /// A shard's replicated state that has no rows of its own in a checkpoint.
 struct ShardMeta: Sendable {
     var buckets: [KeyTable.Bucket] = []

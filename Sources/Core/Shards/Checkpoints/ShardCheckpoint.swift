@@ -196,7 +196,7 @@ public struct RestoredShard: Hashable, Sendable {
 
 /// The slow part of restoring a shard with many timers, which can be done beside the node's loop.
 package struct ParsedShard: Sendable {
-    private(set) var restored: RestoredShard
+    package var restored: RestoredShard
     let meta: ShardMeta
     let work: WorkTable
 

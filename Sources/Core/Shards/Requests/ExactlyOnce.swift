@@ -59,7 +59,9 @@ extension ShardMachine {
                 }
                 guard request.number >= session.acknowledgedBelow else { throw Self.acknowledged }
                 replies = session.replies.count
-                guard session.bytes <= settings.sessionReplyBytesMax || request.isOldestMessage else { throw Self.tooManyReplies }
+                guard session.bytes <= settings.sessionReplyBytesMax || request.isOldestMessage else {
+                    throw Self.tooManyReplies
+                }
             }
         } else {
             guard request.isFromShard || mayBegin else { throw Self.expired }

@@ -137,7 +137,8 @@ extension ShardMachine {
         guard !proposal.actions.isEmpty else { return }
         try checkRoom(for: proposal.actions, of: command, floor: floor)
         // A follow-up continues its item's flow. Every other command begins one.
-        let flow = if let id = command.work, let item = work[id], item.due == nil { item.order.flow } else { UInt64?(0) }
+        let flow =
+            if let id = command.work, let item = work[id], item.due == nil { item.order.flow } else { UInt64?(0) }
         let now = Moment(record.recordedAt)
         for (position, action) in proposal.actions.enumerated() {
             switch action {
@@ -236,7 +237,8 @@ extension ShardMachine {
             }
         }
         var (added, ended): ([WorkItem], [WorkItem]) = ([], [])
-        work.apply(actions, of: entity, in: applied.next, at: now, changed: { added.append($0) }, ended: { ended.append($0) })
+        work.apply(
+            actions, of: entity, in: applied.next, at: now, changed: { added.append($0) }, ended: { ended.append($0) })
         for item in ended {
             schedule?.end(item)
             completing.remove(item.id)

@@ -246,7 +246,8 @@ struct WorkTable: Sendable {
     private func hash(of entity: String) -> UInt64 { Erasure.hash(Array(entity.utf8), pepper) }
 
     private func entityKey(of item: WorkItem) -> EntityKey {
-        EntityKey(hash: hash(of: item.entity), flow: item.due == nil ? item.order.flow ?? 0 : EntityKey.timer, id: item.id)
+        EntityKey(
+            hash: hash(of: item.entity), flow: item.due == nil ? item.order.flow ?? 0 : EntityKey.timer, id: item.id)
     }
 
     /// The number of items of this type; nil if there never were any.

@@ -32,7 +32,8 @@ extension Parameter {
         "The command takes effect once under this key, and every retry gets the first answer.",
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
     fileprivate static let flowLimit = Parameter(
-        "wait", "Seconds to wait for the end of the command's messages and effects, and of the commands that follow them.",
+        "wait",
+        "Seconds to wait for the end of the command's messages and effects, and of the commands that follow them.",
         .integer(in: 0...60))
     fileprivate static let ifMatch = Parameter(
         "If-Match", in: .header, "Nothing happens unless the entity is at this revision: the ETag of its state.",
@@ -44,7 +45,8 @@ private let commandResponses = Responses.common.errors(413, 415)
     .adding(200, "Durable on a majority of the shard's replicas", .record(["reply": "{reply}", "receipt": receipt]))
     .adding(
         202, "Durable, but what it began has not ended: retry under the same key to wait again",
-        .record(["reply": "{reply}", "receipt": receipt, "unfinished": .text]))
+        .record(["reply": "{reply}", "receipt": receipt, "unfinished": .text])
+    )
     .adding(409, "The key was used for another command")
     .adding(412, "The entity's revision does not fit If-Match or If-None-Match")
     .adding(422, "The entity refused", .error(["refusal": "{refusal}"]))
@@ -69,7 +71,9 @@ private func command(_ request: APIRequest) async throws -> Answer {
                     of: target.id, in: receipt.shard, at: receipt.index, timeout: .seconds(wait))
             } catch {
                 var body = json(of: receipt)
-                body.insert(contentsOf: #","unfinished":"#.utf8 + JSONValue.string(error.message).serialized(), at: body.count - 1)
+                body.insert(
+                    contentsOf: #","unfinished":"#.utf8 + JSONValue.string(error.message).serialized(),
+                    at: body.count - 1)
                 return Answer(.accepted, type: "application/json", body)
             }
         }

@@ -66,7 +66,9 @@ private func outbox(_ request: APIRequest) async throws -> Answer {
     var items: [WorkDocument] = []
     for kind in kinds where limits.allows(kind: kind) {
         let questions = try await request.questions(about: kind)
-        let work = try await questions.work(.outbox, isParkedOnly: isParkedOnly, limit: Parameter.pageSizeMax - items.count) {
+        let work = try await questions.work(
+            .outbox, isParkedOnly: isParkedOnly, limit: Parameter.pageSizeMax - items.count
+        ) {
             limits.allows($0.entity.utf8)
         }
         items += work.map { WorkDocument($0.shard, $0.work) }

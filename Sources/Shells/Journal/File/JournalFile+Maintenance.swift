@@ -188,7 +188,9 @@ extension JournalFile {
 
     private func reclaimState(_ replica: Int64) throws(JournalError) -> ReclaimResult {
         var deleted = 0
-        for (table, key) in [("entities", "entity"), ("sessions", "client"), ("request_keys", "log_index"), ("work", "id")] {
+        for (table, key) in [
+            ("entities", "entity"), ("sessions", "client"), ("request_keys", "log_index"), ("work", "id"),
+        ] {
             // By a range of keys, as not every build of SQLite has DELETE … LIMIT.
             try connection.execute(
                 """

@@ -87,7 +87,7 @@ extension JournalFile {
             guard let group = recovering.groups[number] else { continue }
             group.checkpoint = checkpoint
             group.shard = checkpoint.restored([])
-            group.shard.work = try StateRows.work(of: number, connection, path: path)
+            group.shard.work = try StateRows.work(of: number, checkpoint, connection, path: path)
             group.replica.base = LogPoint(checkpoint.point)
             group.replica.descriptor.configuration = checkpoint.point.configuration
             found += 1

@@ -110,9 +110,16 @@ extension JournalReader {
             let key = try connection.prepare(
                 "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
             while try key.step() { state.keys.append(try StateRows.key(key, replica, path: path)) }
-            state.work = try StateRows.work(of: replica, connection, path: path)
+            state.work = try StateRows.work(of: replica, found, connection, path: path)
             return WholeCheckpoint(point: found.point, state: state)
         }
+    }
+
+    /// Checks that a replica's rows of work are sound and complete.
+    func checkWork(of replica: Int64) throws(JournalError) {
+        // A damaged checkpoint has a report of its own.
+        guard let checkpoint = try? checkpointRow(replica) else { return }
+        _ = try StateRows.work(of: replica, checkpoint, connection, path: path)
     }
 
     func checkpointRow(_ replica: Int64) throws(JournalError) -> CheckpointRow {

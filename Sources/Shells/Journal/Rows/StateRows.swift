@@ -1,4 +1,3 @@
-import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastShards
 
@@ -67,8 +66,10 @@ enum StateRows {
     }
 
     /// All rows of a replica.
-    static func work(of replica: Int64, _ connection: Connection, path: String) throws(JournalError) -> [WorkItem] {
-        guard try connection.userVersion() >= Migrations.workRows else { return [] }
+    static func work(of replica: Int64, _ checkpoint: CheckpointRow, _ connection: Connection, path: String)
+        throws(JournalError) -> [WorkItem]
+    {
+        guard let count = ShardCheckpoint.workRows(in: checkpoint.meta), count > 0 else { return [] }
         var items: [WorkItem] = []
         let row = try connection.prepare("SELECT id, item, checksum FROM work WHERE replica = \(replica) ORDER BY id")
         while try row.step() {
@@ -77,6 +78,9 @@ enum StateRows {
                 throw .corrupt(path, "the checksum of item \(id) of replica \(replica) in table `work` is wrong")
             }
             items.append(item)
+        }
+        guard items.count == count else {
+            throw .corrupt(path, "replica \(replica) has \(items.count) of its \(count) rows in table `work`")
         }
         return items
     }
