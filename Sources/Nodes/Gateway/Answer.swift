@@ -78,6 +78,7 @@ struct GatewayError: Error, Sendable {
 
     private static let statuses: [HTTPResponse.Status] = [
         .badRequest, .notFound, .conflict, .gone, .preconditionFailed, .contentTooLarge, .internalServerError,
+        .gatewayTimeout,
     ]
 
     static func malformed(_ message: String) -> GatewayError { GatewayError(.badRequest, "malformed", message) }

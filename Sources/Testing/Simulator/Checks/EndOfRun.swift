@@ -272,13 +272,14 @@ extension Simulation {
         let written = hosts.filter { !$0.isDamaged }.compactMap { host in
             host.disk.groups[group].map { (host, $0) }
         }.filter { $0.1.base.index > .zero && $0.1.base.index.rawValue <= log.count }
-            .filter { $0.1.tables.meta.text.contains(#""work":"#) == (floor < FormatVersion.third) }
             .sorted { $0.1.base.index < $1.1.base.index }
         guard !written.isEmpty else { return }
         do throws(MalformedBytes) {
             var machine = try ShardMachine(runtime: runtime, settings: scenario.settings.shard, restored: .newborn)
             var tables = SimulatedDisk.Tables()
             for (host, disk) in written {
+                let hasRows = ShardCheckpoint.workRows(in: disk.tables.meta) != nil
+                guard hasRows == (floor >= FormatVersion.third) else { continue }
                 while machine.applied < disk.base.index {
                     _ = try machine.apply(log[Int(machine.applied.rawValue)])
                 }

@@ -8,6 +8,8 @@ public struct AuthorLoad: Sendable {
     public var runtime: KindRuntime
     /// The code that processes run before their upgrade. During faults, some return to it.
     public var older: KindRuntime?
+    /// Whether every fourth run has bounds of messages, timers and effects that callers reach.
+    var fillsBacklogs = false
     /// Returns a random command.
     public var command: @Sendable (inout RandomGenerator) -> EncodedMessage
     /// Returns a random query; one without a name asks for the whole state.

@@ -107,6 +107,9 @@ public final class Simulation {
         broken = mutation?.broken ?? []
         var scenario = Scenario(seed: seed, load: Scenario.Load(load), faults: faults)
         scenario.settings.breakRules(broken)
+        if load?.fillsBacklogs == true, seed.isMultiple(of: 4) {
+            (scenario.settings.shard.workMax, scenario.settings.shard.timersMax) = (2, 1)
+        }
         if readersWanted > 0, scenario.retainsUnread { scenario.settings.unreadEntriesMax = 1 << 40 }
         cluster = UniqueID(using: &scenario.generator)
         generators = [scenario.generator] + scenario.faults.map(\.generator)
