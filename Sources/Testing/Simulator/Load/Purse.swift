@@ -105,7 +105,7 @@ struct Purse<Code: PurseCode>: Entity {
             return Decision(.gave(cents, to: to), reply: purse.cents - cents)
                 .tell(
                     Purse.self, to, Take(cents: cents, from: context.id, at: context.revision),
-                    replied: Given(cents: cents), refused: Refund(cents: cents))
+                    replied: Given(), refused: Refund())
         }
     }
 
@@ -115,20 +115,29 @@ struct Purse<Code: PurseCode>: Entity {
         var from: String
         var at: UInt64
 
-        func decide(_ purse: Purse) throws(No) -> Decision<Event, Done> {
-            guard purse.cents + cents <= 300 else { throw No() }
-            return Decision(.took(cents, from: from, at: at))
+        struct Full: Error, Codable { var cents: Int64 }
+
+        func decide(_ purse: Purse) throws(Full) -> Decision<Event, Int64> {
+            guard purse.cents + cents <= 300 else { throw Full(cents: cents) }
+            return Decision(.took(cents, from: from, at: at), reply: cents)
         }
     }
 
+    // Only the receiver's answer has the amount, so money is lost if a follow-up sees none or another.
+
     struct Refund: Command {
-        var cents: Int64
-        func decide(_: Purse) -> Decision<Event, Done> { Decision(.refunded(cents)) }
+        func decide(_: Purse, in context: Context) -> Decision<Event, Done> {
+            Decision(.refunded(context.refusal(of: Take.self)?.cents ?? 0))
+        }
     }
 
     struct Given: Command {
-        var cents: Int64
-        func decide(_: Purse) -> Decision<Event, Done> { Decision(.completed(cents)) }
+        func decide(_: Purse, in context: Context) -> Decision<Event, Done> {
+            let cents = context.reply(to: Take.self) ?? 0
+            // Some flows have a second step.
+            guard cents == 1 else { return Decision(.completed(cents)) }
+            return Decision(.completed(cents), .asked).perform(Word(), done: Told(), failed: Told())
+        }
     }
 
     struct Remind: Command {
@@ -171,7 +180,7 @@ extension AuthorLoad {
     /// Purses with two versions of their code send each other money, under every fault. At the end, no money may be
     /// lost or created, every bell must have rung and none early, and every word must have been sent.
     public static var purses: AuthorLoad {
-        AuthorLoad(
+        var load = AuthorLoad(
             runtime: KindRuntime(Purse<SecondPurse>.self),
             command: { random in
                 let message: any Command<Purse<FirstPurse>> =
@@ -188,6 +197,8 @@ extension AuthorLoad {
             },
             query: { _ in EncodedMessage(name: "", payload: []) }, judge: { records, _ in PurseBook(records).problem },
             older: KindRuntime(Purse<FirstPurse>.self))
+        load.fillsBacklogs = true
+        return load
     }
 }
 
