@@ -87,7 +87,6 @@ extension Engine {
     public func diskReported(isFull: Bool) {
         guard isFull != disk.isFull else { return }
         disk.isFull = isFull
-        notice(isFull ? "the disk is full: takes no new commands" : "the disk has space again")
         disk.lastHandOver = nil
     }
 

@@ -57,6 +57,7 @@ public final class Engine {
     @exclusivity(unchecked) var watches = Watches()
     let crashGuard: CrashGuard
     var quarantine = Quarantine()
+    var problemList = ProblemList()
     var consumers = ConsumerPositions()
     var migrationBudget = MigrationBudget()
     private(set) var isStopping = false

@@ -1,5 +1,6 @@
 internal import HoldfastEntities
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 public import HoldfastShards
 
@@ -166,26 +167,18 @@ extension Engine {
         if isStopping { return ["the node is shutting down"] }
         var obstacles: [String] = []
         if !isReady { obstacles.append("the node has not joined its cluster yet") }
-        if disk.isFull { obstacles.append("the disk has less free space than its reserve") }
-        if disk.isStuck { obstacles.append("disk writes are stalled") }
-        let ownerless = replicas.count {
+        // Unlike the list of problems, readiness follows at once.
+        for type in diskProblems.compactMap(\.type) { obstacles.append(type.headline(nodes: [node])) }
+        let lost = Set(replicas.filter(\.majority.isLost).flatMap(lostVoters))
+        if !lost.isEmpty { obstacles.append(ProblemType.noMajority.headline(nodes: lost.sorted())) }
+        let isElecting = replicas.contains {
             $0.raft.leader == nil && $0.raft.configuration.voters.contains(node) && !$0.majority.isLost
         }
-        if ownerless > 0 { obstacles.append("\(ownerless) of the shards with a replica here have no known owner") }
+        if isElecting || (isReady && unservedKinds.contains { router.kinds[$0] != nil }) {
+            obstacles.append(ProblemType.noOwner.headline(nodes: []))
+        }
         for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && !StableName.isReserved(kind) {
             obstacles.append("the kind \(kind) of this program is not registered in the cluster yet")
-        }
-        if ownerless == 0, isReady, !unservedKinds.isEmpty {
-            let kinds = unservedKinds.filter { router.kinds[$0] != nil }
-            if !kinds.isEmpty {
-                obstacles.append("shards of \(kinds.joined(separator: ", ")) have no owner that this node knows of")
-            }
-        }
-        for lost in lostMajorities {
-            let nodes = lost.nodes.map { "node \($0)" }.joined(separator: ", ")
-            obstacles.append(
-                "\(lost.shard) has had no majority for \(lost.since.milliseconds / 1_000) s: \(nodes) cannot be reached"
-            )
         }
         return obstacles
     }
@@ -198,6 +191,7 @@ struct MajorityWatch {
     private(set) var isLost = false
 
     /// - Returns: whether `isLost` has changed.
+    @discardableResult
     mutating func update(isMissing: Bool, now: Instant, timeout: Span) -> Bool {
         let wasLost = isLost
         missingSince = isMissing ? missingSince ?? now : nil
@@ -205,26 +199,8 @@ struct MajorityWatch {
         return isLost != wasLost
     }
 }
+
 extension Engine {
-    /// A group with a replica here that has had no leader, and no majority of its voters in reach, for a while.
-    public struct LostMajority: Hashable, Sendable {
-        public var group: GroupID
-        /// `counter/7`, or `directory`.
-        public var shard: String
-        /// How long ago it was lost.
-        public var since: Span
-        /// Its voters that cannot be reached from here.
-        public var nodes: [NodeID]
-    }
-
-    public var lostMajorities: [LostMajority] {
-        replicas.filter(\.majority.isLost).map { replica in
-            LostMajority(
-                group: replica.group, shard: replica.name, since: now - replica.majority.missingSince!,
-                nodes: lostVoters(of: replica))
-        }
-    }
-
     func lostVoters(of replica: Replica) -> [NodeID] {
         replica.raft.configuration.voters.filter { $0 != node && !peers.isInReach($0) }
     }
@@ -235,12 +211,7 @@ extension Engine {
             let isMissing =
                 replica.raft.leader == nil && voters.contains(node)
                 && 2 * (voters.count - lostVoters(of: replica).count) <= voters.count
-            if replica.majority.update(isMissing: isMissing, now: now, timeout: settings.strandedAfter) {
-                let nodes = lostVoters(of: replica).map { "node \($0)" }.joined(separator: ", ")
-                notice(
-                    isMissing ? "the shard has lost its majority" : "a majority of the shard can be reached again",
-                    group: replica.group, detail: isMissing ? "\(nodes) cannot be reached" : nil)
-            }
+            replica.majority.update(isMissing: isMissing, now: now, timeout: settings.strandedAfter)
             guard replica.majority.isLost else { continue }
             for pending in replica.callers.takeQueue() { enqueue(pending, in: replica) }
         }

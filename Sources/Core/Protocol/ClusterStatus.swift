@@ -15,10 +15,12 @@ public struct ClusterMap: Codable, Sendable {
     public var owners: [UInt32]
     /// Handlers whose effects an operator has paused; nil from an older program.
     public var pausedEffects: [String]?
+    /// As the answering node knows them, also without a coordinator; nil from an older program.
+    package var problems: [Problem]?
 
     package init(
         cluster: UniqueID, node: NodeID, directoryIndex: UInt64, members: [Member], kinds: [KindRecord],
-        owners: [UInt32], pausedEffects: [String]? = nil
+        owners: [UInt32], pausedEffects: [String]? = nil, problems: [Problem]? = nil
     ) {
         self.cluster = cluster
         self.node = node
@@ -27,6 +29,7 @@ public struct ClusterMap: Codable, Sendable {
         self.kinds = kinds
         self.owners = owners
         self.pausedEffects = pausedEffects
+        self.problems = problems
     }
 }
 
@@ -44,6 +47,8 @@ public struct ClusterStatus: Codable, Sendable {
     /// The format that every member can read, and that the cluster writes (`FormatVersion`); nil from an older
     /// coordinator.
     public var format: UInt32?
+    /// Nil from an older coordinator.
+    package var problems: [Problem]?
 
     public struct MemberState: Codable, Sendable {
         public var node: NodeID
@@ -61,14 +66,11 @@ public struct ClusterStatus: Codable, Sendable {
         /// The newest format that its program can read; nil if unknown.
         public var format: UInt32?
 
-        package init(
-            node: NodeID, name: String, address: String, status: MemberStatus, isReachable: Bool, owned: Int,
-            replicas: Int
-        ) {
-            self.node = node
-            self.name = name
-            self.address = address
-            self.status = status
+        package init(_ member: Member, isReachable: Bool, owned: Int, replicas: Int) {
+            node = member.id
+            name = member.name
+            address = member.address.description
+            status = member.status
             self.isReachable = isReachable
             self.owned = owned
             self.replicas = replicas
@@ -129,7 +131,8 @@ public struct ClusterStatus: Codable, Sendable {
 
     package init(
         cluster: UniqueID, coordinator: NodeID, members: [MemberState], shards: [ShardState],
-        programs: [RunningKinds]? = nil, timersHeldBefore: Int64? = nil, format: UInt32? = nil
+        programs: [RunningKinds]? = nil, timersHeldBefore: Int64? = nil, format: UInt32? = nil,
+        problems: [Problem]? = nil
     ) {
         self.cluster = cluster
         self.coordinator = coordinator
@@ -138,5 +141,6 @@ public struct ClusterStatus: Codable, Sendable {
         self.programs = programs
         self.timersHeldBefore = timersHeldBefore
         self.format = format
+        self.problems = problems
     }
 }

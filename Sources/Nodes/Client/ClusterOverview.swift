@@ -6,7 +6,8 @@ public import HoldfastProtocol
 public struct ClusterOverview: Encodable, Sendable {
     /// The cluster's UUID.
     public var cluster: String
-    /// The directory's leader, which plans placement.
+    /// The directory's leader, which plans placement. If none answers, it is 0, `shards` is empty, and the members'
+    /// counts are 0.
     public var coordinator: UInt32
     /// Every shard has an owner and all its replicas, and nothing moves.
     public var settled: Bool
@@ -16,6 +17,8 @@ public struct ClusterOverview: Encodable, Sendable {
     public var shards: [ShardLine]
     /// Timers that wait for `holdfast timers release`; nil if there are none, or if they were not requested.
     public var heldTimers: HeldTimersLine?
+    /// The most urgent first.
+    package var problems: [Problem]
 
     /// Timers that were due before the cluster was restored from a backup.
     public struct HeldTimersLine: Encodable, Sendable {
@@ -65,11 +68,25 @@ public struct ClusterOverview: Encodable, Sendable {
         public var behind: [String: UInt64]
     }
 
+    /// From a node that reaches no coordinator; nil if it knows of no reason.
+    package init?(_ map: ClusterMap) {
+        guard let problems = map.problems, !problems.isEmpty else { return nil }
+        let silent = problems.filter { $0.type == .nodeUnreachable || $0.type == .noMajority }.flatMap(\.nodes)
+        let members = map.members.map {
+            ClusterStatus.MemberState(
+                $0, isReachable: $0.status != .removed && !silent.contains($0.id), owned: 0, replicas: 0)
+        }
+        self.init(
+            ClusterStatus(cluster: map.cluster, coordinator: map.node, members: members, shards: [], problems: problems))
+        (coordinator, settled) = (0, false)
+    }
+
     /// From the coordinator's answer.
     public init(_ status: ClusterStatus) {
         cluster = status.cluster.description
         coordinator = status.coordinator.rawValue
         settled = status.isSettled
+        problems = status.problems ?? status.diagnosis
         members = status.members.map { member in
             MemberLine(
                 node: member.node.rawValue, name: member.name, address: member.address,

@@ -3,6 +3,7 @@ internal import HTTPTypes
 internal import HoldfastEngine
 internal import HoldfastNode
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastTransport
 internal import Synchronization
 
@@ -12,7 +13,7 @@ package struct Metric: Sendable {
     package let type: Exposition.Kind
     package let labels: [String]
     package let meaning: String
-    /// When to alert, and what to check; empty if it needs no alert. Follows the words “Check if”.
+    /// What to look out for, unless a `ProblemType` covers it. Follows the words “Check if”.
     package let concern: String
     /// Nil: not known now.
     let samples: @Sendable (Scrape) -> [Sample]?
@@ -70,7 +71,7 @@ package struct Metric: Sendable {
 
     /// One sample for each kind and type of work.
     private init(
-        _ name: String, work meaning: String, concern: String,
+        _ name: String, work meaning: String, concern: String = "",
         _ value: @escaping @Sendable (EngineHealth.Work) -> Sample.Value
     ) {
         self.init(name, .gauge, ["kind", "type"], meaning, concern: concern) { scrape in
@@ -78,7 +79,45 @@ package struct Metric: Sendable {
         }
     }
 
+    /// One sample for each consumer, or for each read model and kind.
+    private init(
+        _ name: String, ofConsumers: Bool, _ meaning: String, _ value: @escaping @Sendable (ReaderLag) -> Int
+    ) {
+        self.init(name, .gauge, ["name", "kind"], meaning) { scrape in
+            scrape.node?.readers.filter { $0.isConsumer == ofConsumers }.map {
+                Sample($0.name, $0.kind, value: value($0))
+            }
+        }
+    }
+
     package static let all: [Metric] = [
+        Metric("holdfast_problems", .gauge, ["problem"], "Problems of the whole cluster, for each type.") { scrape in
+            guard let problems = scrape.node?.problems else { return nil }
+            return ProblemType.allCases.map { type in Sample(type.rawValue, value: problems.count { $0.type == type }) }
+        },
+        Metric(
+            "holdfast_problem_start_time_seconds", .gauge, ["problem", "nodes", "subject"],
+            "When each current problem began, in Unix time."
+        ) { scrape in
+            scrape.node?.problems.map { problem in
+                let start = problem.since.flatMap { WallTime(iso8601: $0) } ?? .zero
+                let nodes = problem.nodes.map(\.description).joined(separator: ",")
+                return Sample(problem.name, nodes, problem.subject, value: start.milliseconds / 1_000)
+            }
+        },
+        Metric(
+            "holdfast_consumer_lag_entries", ofConsumers: true,
+            "Log entries that a consumer has not acknowledged; only on the coordinator."
+        ) { Int(clamping: $0.entries) },
+        Metric("holdfast_consumer_lag_seconds", ofConsumers: true, "Age of its oldest unacknowledged event.") {
+            Int(clamping: $0.seconds)
+        },
+        Metric(
+            "holdfast_read_model_lag_entries", ofConsumers: false, "Log entries that a read model written here lacks."
+        ) { Int(clamping: $0.entries) },
+        Metric("holdfast_read_model_lag_seconds", ofConsumers: false, "Age of the oldest event that it lacks.") {
+            Int(clamping: $0.seconds)
+        },
         Metric(
             "holdfast_commands_total", .counter, ["kind", "outcome"],
             "Commands decided here: committed, refused, unchanged, repeated or rejected."
@@ -114,8 +153,7 @@ package struct Metric: Sendable {
         ) { $0.node?.engine.tally.overloaded },
         Metric(
             "holdfast_entities_quarantined", .gauge,
-            "Entities requested here that this program cannot read, or that differ between replicas.",
-            concern: "above 0: see `kinds list`"
+            "Entities requested here that this program cannot read, or that differ between replicas."
         ) { $0.node?.engine.tally.quarantined },
         Metric(
             "holdfast_states_compared_total", .counter,
@@ -149,8 +187,7 @@ package struct Metric: Sendable {
         Metric("holdfast_shards_owned", .gauge, "Groups that this node leads.") { $0.node?.engine.led },
         Metric(
             "holdfast_requests_waiting", .gauge, ["for"],
-            "Accepted requests that wait for anything, commit, disk, leader or other_node.",
-            concern: "`leader` stays above 0: a shard has no owner"
+            "Accepted requests that wait for anything, commit, disk, leader or other_node."
         ) { scrape in
             (scrape.node?.engine).map {
                 [
@@ -166,8 +203,7 @@ package struct Metric: Sendable {
             concern: "growing: a receiver or handler is too slow"
         ) { .whole($0.waiting) },
         Metric(
-            "holdfast_work_parked", work: "Messages and effects that wait for an operator.",
-            concern: "above 0: see `outbox list --parked`"
+            "holdfast_work_parked", work: "Messages and effects that wait for an operator."
         ) { .whole($0.parked) },
         Metric(
             "holdfast_work_oldest_seconds",
@@ -175,29 +211,24 @@ package struct Metric: Sendable {
             concern: "growing: a receiver or handler fails, or timers are suspended"
         ) { .fraction(Double($0.longest.milliseconds) / 1_000) },
         Metric(
-            "holdfast_peers_connected", .gauge, "Other nodes connected.",
-            concern: "some are missing: see `cluster members`"
+            "holdfast_peers_connected", .gauge, "Other nodes connected."
         ) { $0.node?.engine.peersConnected },
         Metric(
-            "holdfast_disk_impaired", .gauge, "1 while the disk is full or stalled.",
-            concern: "1: the node's log says why"
+            "holdfast_disk_impaired", .gauge, "1 while the disk is full or stalled."
         ) { ($0.node?.engine.isDiskImpaired).map { $0 ? 1 : 0 } },
         Metric(
             "holdfast_replication_lag_entries", .gauge, ["peer"],
             "Entries that a follower lacks in all shards owned here."
         ) { scrape in scrape.node?.engine.lag.map { Sample($0.node.description, value: $0.total) } },
         Metric(
-            "holdfast_replication_lag_largest_entries", .gauge, ["peer"], "The same in the shard where it lacks most.",
-            concern: "growing: the node does not keep up"
+            "holdfast_replication_lag_largest_entries", .gauge, ["peer"], "The same in the shard where it lacks most."
         ) { scrape in scrape.node?.engine.lag.map { Sample($0.node.description, value: $0.largest) } },
         Metric("holdfast_wal_bytes", .gauge, "Bytes of SQLite's write-ahead log.") { $0.node?.walBytes },
         Metric(
-            "holdfast_wal_held", .gauge, "1 while a long read keeps the write-ahead log from starting over.",
-            concern: "staying 1: end what reads `journal.db`"
+            "holdfast_wal_held", .gauge, "1 while a long read keeps the write-ahead log from starting over."
         ) { ($0.node?.isWALHeld).map { $0 ? 1 : 0 } },
         Metric(
-            "holdfast_disk_free_bytes", .gauge, "Free space on the journal's disk.",
-            concern: "nearing 0: commands are refused before the disk is full"
+            "holdfast_disk_free_bytes", .gauge, "Free space on the journal's disk."
         ) { scrape in (scrape.node?.freeBytes).flatMap { $0 == .max ? nil : $0 } },
         Metric(
             "holdfast_journal_write_seconds", "From a batch's hand-over to the journal to its flush.",
@@ -231,8 +262,7 @@ package struct Metric: Sendable {
         ) { $0.node?.transport.violations },
         Metric(
             "holdfast_tls_certificate_expiry_timestamp_seconds", .gauge,
-            "When the node's certificate expires, in Unix time.",
-            concern: "within two weeks: renew it"
+            "When the node's certificate expires, in Unix time."
         ) { $0.http.security?.certificate.notValidAfter },
         Metric("process_resident_memory_bytes", .gauge, "Memory in use.") { _ in residentBytes },
         Metric("holdfast_http_connections", .gauge, "Open HTTP connections.") { $0.http.connections.count },

@@ -13,8 +13,6 @@ final class CertificateWatch: Sendable {
     private let security: TransportSecurity
     private let logger: Logger
     private let task = Mutex<RepeatedTask?>(nil)
-    /// The expiry of the certificate about which a warning was logged.
-    private let warned = Mutex<Int64?>(nil)
     /// Why the files were unusable the last time.
     private let trouble = Mutex<String?>(nil)
 
@@ -26,7 +24,6 @@ final class CertificateWatch: Sendable {
     }
 
     func start(on loop: any EventLoop) {
-        warnOfTheEnd()
         let repeated = loop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) { [self] _ in
             BlockingThread.run("holdfast-certificates") { self.look(isForced: false) }
         }
@@ -56,24 +53,6 @@ final class CertificateWatch: Sendable {
                 logger.error("the new certificates cannot be used; the old ones stay", metadata: ["error": "\(error)"])
             }
         }
-        warnOfTheEnd()
-    }
-
-    private func warnOfTheEnd() {
-        let end = security.certificate.notValidAfter
-        let standing = CertificateTerm(security.certificate, of: security.certificateFile).standing(
-            at: Int64(Date().timeIntervalSince1970))
-        guard standing == .endsSoon || standing == .ended,
-            warned.withLock({ last in
-                defer { last = end }
-                return last != end
-            })
-        else { return }
-        logger.warning(
-            standing == .ended
-                ? "the node's certificate has expired, and nobody accepts it any more; replace its file"
-                : "the node's certificate expires soon; replace its file",
-            metadata: ["valid.until": "\(Date(timeIntervalSince1970: Double(end)).formatted(.iso8601))"])
     }
 }
 

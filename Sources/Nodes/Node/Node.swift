@@ -40,6 +40,8 @@ public final class Node: ClusterAccess, Service {
     public let security: TransportSecurity?
     private let certificates: CertificateWatch?
     private let consumers = Mutex<Task<Void, Never>?>(nil)
+    let monitor = Monitor()
+    private let monitoring = Mutex<Task<Void, Never>?>(nil)
     private let ready: Latch
     private let ended: Latch
     let watchdog: Watchdog
@@ -64,6 +66,7 @@ public final class Node: ClusterAccess, Service {
         certificates = parts.security.map { CertificateWatch($0, logger: configuration.logger) }
         certificates?.start(on: loop)
         loop.execute { [self] in core.value.effects.node = self }
+        monitoring.withLock { $0 = Task { await monitor.run(self) } }
         guard configuration.engine.retainedEntries != nil else { return }
         let watch = ConsumerWatch(table: ConsumerTable(self, timeout: .seconds(10))) { [loop, core] consumed in
             loop.execute { core.value.engine.noteConsumed(consumed) }
@@ -161,11 +164,15 @@ public final class Node: ClusterAccess, Service {
         let core = core
         certificates?.stop()
         consumers.withLock { $0 }?.cancel()
+        let monitoring = monitoring.withLock { $0 }
+        monitoring?.cancel()
         try? await loop.flatSubmit {
             core.value.stop()
             core.value.effects.node = nil
             return core.value.transport.close()
         }.get()
+        // It uses the loop, which ends below.
+        await monitoring?.value
         let journal = journal
         let error = await withCheckedContinuation { (continuation: CheckedContinuation<JournalError?, Never>) in
             BlockingThread.run("holdfast-close") { continuation.resume(returning: journal.close()) }
@@ -215,7 +222,7 @@ public final class Node: ClusterAccess, Service {
         return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout) }
     }
 
-    private func untraced(_ request: Request, timeout: Duration) async -> Response {
+    func untraced(_ request: Request, timeout: Duration) async -> Response {
         if let problem = request.lengthProblem { return .failed(problem) }
         let span = timeout.span
         // An unchecked continuation, for speed: `Calls` removes each completion from its table before it runs it.
@@ -241,13 +248,11 @@ extension Node {
         }
     }
 
-    /// Problems that operators should look at although the node serves.
+    /// The cluster's problems, one line for each; `holdfast cluster status` has the details.
     public func concerns() async -> [String] {
-        let health = journal.health
-        guard health.isWALHeld else { return [] }
-        return [
-            "the write-ahead log has \(health.walBytes >> 20) MiB and grows, as a long read of journal.db keeps it from starting over: end that read"
-        ]
+        ((try? await onLoop { $0.engine.problems }) ?? []).map { problem in
+            (problem.type?.headline(nodes: problem.nodes) ?? problem.name) + (problem.since.map { " since \($0)" } ?? "")
+        }
     }
 
     /// Whether the node's loop makes progress. Needs no other thread, so it works while the loop is stuck.
@@ -270,12 +275,13 @@ extension Node {
 
     /// The node's current figures; nil if it has stopped.
     public func measurements() async -> NodeMeasurements? {
-        let health = journal.health
+        let (health, readers) = (journal.health, monitor.lags.withLock { $0 })
         return try? await onLoop { core in
             NodeMeasurements(
                 node: core.engine.node, engine: core.engine.health, transport: core.transport.statistics,
                 clients: core.transport.clientsConnected, journalLatency: core.journalLatency,
-                walBytes: health.walBytes, isWALHeld: health.isWALHeld, freeBytes: health.freeBytes)
+                walBytes: health.walBytes, isWALHeld: health.isWALHeld, freeBytes: health.freeBytes,
+ problems: core.engine.problems, readers: readers)
         }
     }
 
@@ -302,6 +308,10 @@ public struct NodeMeasurements: Sendable {
     public var isWALHeld = false
     /// Free space on the journal's disk; `.max` if unknown.
     public var freeBytes: UInt64
+    /// Those of the whole cluster.
+    package var problems: [Problem] = []
+    /// The read models that this node writes and, on the coordinator, the consumers.
+    package var readers: [ReaderLag] = []
 }
 
 /// Tells a node that trims its log, every few seconds, how far the cluster's consumers have read, so that unread events

@@ -120,7 +120,7 @@ package struct ConsumerTable: Sendable {
         return found.sorted { $0.name < $1.name }
     }
 
-    private func recorded() async throws(Failure) -> [ListedConsumer] {
+    package func recorded() async throws(Failure) -> [ListedConsumer] {
         var found: [ListedConsumer] = []
         var next: String?
         do throws(Failure) {

@@ -13,7 +13,7 @@ extension HTTPOperation {
     /// The cluster's members, shards and format.
     static let cluster: [HTTPOperation] = [
         HTTPOperation(
-            .get, "/v1/cluster", id: "cluster", "Show members, shards, owners and lag",
+            .get, "/v1/cluster", id: "cluster", "Show problems, members, shards, owners and lag",
             role: .read, label: "cluster", responses: .read(overviewSchema, named: "Cluster")
         ) { Answer(json: try await ClusterOverview.of($0.backend, timeout: $0.timeout)) },
         HTTPOperation(
@@ -61,13 +61,24 @@ extension HTTPOperation {
 
 private let nodeID = JSONValue.integer(in: 0...Int64(UInt32.max))
 private let overviewSchema = JSONValue.record(
-    ["cluster": .text, "coordinator": .count, "settled": .flag, "members": .objects, "shards": .objects],
+    ["cluster": .text, "coordinator": .count, "settled": .flag, "members": .objects, "shards": .objects, "problems": .objects],
     optional: ["heldTimers": .record(["count": .count, "since": .text])])
 
 extension ClusterOverview {
-    /// The cluster's state, with the timers that wait for an operator.
+    /// The cluster's state, with the timers that wait for an operator. Without a coordinator, what one node knows.
     package static func of(_ cluster: some ClusterAccess, timeout: Duration) async throws(Failure) -> ClusterOverview {
-        let status = try await cluster.status(timeout: timeout)
+        let map = try await cluster.clusterMap(timeout: timeout)
+        let lacksMajority = map.problems?.contains { $0.type == .noMajority } ?? false
+        var status: ClusterStatus
+        do throws(Failure) {
+            status = try await cluster.status(timeout: lacksMajority ? min(timeout, .seconds(2)) : timeout)
+        } catch {
+            guard let overview = ClusterOverview((try? await cluster.clusterMap(timeout: .seconds(1))) ?? map) else {
+                throw error
+            }
+            return overview
+        }
+        status.problems = status.problems ?? map.problems
         var overview = ClusterOverview(status)
         if let held = await cluster.heldTimers(status, timeout: timeout) {
             overview.heldTimers = HeldTimersLine(count: held.count, since: Timestamp.iso8601(milliseconds: held.oldest))
@@ -127,7 +138,7 @@ private struct Health: Encodable {
     var status: String
     /// Why the node does not serve, one sentence per reason.
     var reasons: [String]?
-    /// Problems that need attention although the node serves.
+    /// The cluster's problems, whether the node serves or not.
     var concerns: [String]?
 
     static let schema = JSONValue.record(

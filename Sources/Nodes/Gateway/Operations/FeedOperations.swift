@@ -27,6 +27,12 @@ extension HTTPOperation {
             role: .read, label: "cluster",
             responses: .read(.record(["projections": .list(of: readModelSchema)]), named: "Projections"),
             handler: readModels),
+        HTTPOperation(
+            .post, "/v1/projections/rebuild", id: "rebuildProjection", "Rebuild one of this node's read models",
+            role: .operate, body: .required(.record(["name": .text])), handler: rebuildReadModel),
+        HTTPOperation(
+            .post, "/v1/projections/skip", id: "skipChanges", "Skip the changes that block one of them",
+            role: .operate, body: .required(.record(["name": .text])), handler: skipChanges),
     ]
 }
 
@@ -285,6 +291,34 @@ private func readModels(_ request: APIRequest) async throws -> Answer {
     return Answer(json: [
         "projections": try await ReadModelDocument.list(models, of: request.backend, timeout: request.timeout)
     ])
+}
+
+/// Answers before the rows are new.
+private func rebuildReadModel(_ request: APIRequest) async throws -> Answer {
+    let (models, name) = try await readModel(of: request)
+    try await models.rebuild(name)
+    request.audit("rebuild a read model", name)
+    return Answer(.accepted, json: ["rebuilding": name])
+}
+
+private func skipChanges(_ request: APIRequest) async throws -> Answer {
+    let (models, name) = try await readModel(of: request)
+    let skipped = try await models.skip(name)
+    guard !skipped.isEmpty else { throw Failure(.notFound, "“\(name)” is not blocked; nothing was skipped") }
+    request.audit("skip changes of a read model", name)
+    return Answer(json: ["skipped": skipped])
+}
+
+private func readModel(of request: APIRequest) async throws -> (models: any ReadModelSet, name: String) {
+    struct Body: Codable { var name: String }
+    let name = try await request.body(as: Body.self).name
+    let models = request.responder.configuration.readModels
+    let names = try await models?.standings().map(\.name) ?? []
+    guard let models, names.contains(name) else {
+        let others = names.isEmpty ? "this node has none" : "there are: \(names.joined(separator: ", "))"
+        throw Failure(.notFound, "there is no read model “\(name.prefix(80))”; \(others)")
+    }
+    return (models, name)
 }
 
 /// A read model, as HTTP and the command line show it.

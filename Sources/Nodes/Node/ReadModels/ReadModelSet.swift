@@ -118,13 +118,21 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
 
     private func live() async throws {
         var said = ""
+        defer { report(nil) }
         while true {
+            // An attempt that lasts has overcome the error; one that fails at once leaves it in place.
+            let recovery = Task { [self] in
+                try await Task.sleep(for: .seconds(2))
+                report(nil)
+            }
+            defer { recovery.cancel() }
             do {
                 if let store = try await home.open() {
                     defer { store.close() }
                     try await write(store)
                     said = ""
                 }
+                report(nil)
             } catch {
                 try Task.checkCancellation()
                 let obstacle = Obstacle(error, at: home.place)
@@ -132,9 +140,16 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
                     logger.error("\(words)", metadata: metadata(["error": "\(obstacle.error)"]))
                 }
                 said = obstacle.error
+                report(Monitor.Progress(error: obstacle.lasting))
             }
             try await Task.sleep(for: Self.lookInterval)
         }
+    }
+
+    /// Tells the node beside which it runs, if there is one.
+    private func report(_ progress: Monitor.Progress?, kind: String = "", isRebuild: Bool = false) {
+        let model = Monitor.Model(name: isRebuild ? "\(name) (rebuild)" : name, kind: kind)
+        (cluster as? Node)?.monitor.models.withLock { $0[model] = progress }
     }
 
     /// Follows the kinds until the rows are deleted, replaced, or must be rebuilt.
@@ -155,7 +170,9 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
 
     private func follow(_ store: Store, isEnding: Bool = false, in group: inout ThrowingTaskGroup<Void, any Error>) {
         for source in sources {
-            let follower = RowFollower(source: source, store: store, cluster: cluster, logger: logger)
+            let follower = RowFollower(source: source, store: store, cluster: cluster, logger: logger) { [self] in
+ report($0, kind: source.kind, isRebuild: isEnding)
+}
             group.addTask { try await follower.run(isEnding: isEnding) }
         }
     }
@@ -242,6 +259,9 @@ struct Obstacle {
     var words: String?
     var error: String
     var level = Logger.Level.error
+
+    /// The error, if it needs an operator.
+    var lasting: String? { words != nil && level == .error ? error : nil }
 
     init(_ fault: any Error, at place: StoreLocation) {
         let failure = (fault as? FeedError)?.failure ?? fault as? Failure

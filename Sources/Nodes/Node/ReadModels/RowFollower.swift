@@ -10,6 +10,8 @@ struct RowFollower<Store: RowStore>: Sendable {
     let store: Store
     let cluster: any ClusterAccess
     let logger: Logger
+    /// Gets nil when the follower ends.
+    let report: @Sendable (Monitor.Progress?) -> Void
 
     /// Events in one transaction.
     private static var batchLimit: Int { 32_768 }
@@ -25,6 +27,7 @@ struct RowFollower<Store: RowStore>: Sendable {
     func run(isEnding: Bool = false) async throws {
         var said = ""
         var pause = Self.retries.lowerBound
+        defer { report(nil) }
         while true {
             let begun = ContinuousClock.now
             do {
@@ -35,6 +38,7 @@ struct RowFollower<Store: RowStore>: Sendable {
                     (said, pause) = ("", Self.retries.lowerBound)
                 }
                 let obstacle = Obstacle(error, at: store.place)
+                if let error = obstacle.lasting { report(Monitor.Progress(error: error)) }
                 if let words = obstacle.words, said != obstacle.error {
                     said = obstacle.error
                     logger.log(level: obstacle.level, "\(words)", metadata: metadata(["error": "\(obstacle.error)"]))
@@ -58,6 +62,7 @@ struct RowFollower<Store: RowStore>: Sendable {
             if let read = ahead { batch = read } else { batch = try await read(questions, position, resting, isEnding) }
             ahead = nil
             guard batch.position != position else {
+                report(Monitor.Progress(position: position, error: stops.error))
                 if isEnding, stops.isEmpty, !batch.hasMore { return }
                 try await Task.sleep(for: pause)
                 pause = min(pause * 2, questions.longestPause)
@@ -67,8 +72,9 @@ struct RowFollower<Store: RowStore>: Sendable {
             async let next = batch.hasMore ? read(questions, batch.position, resting, isEnding) : nil
             let retried = stops.shards.filter { batch.position.places[$0] != position.places[$0] }
             let written = try await store.write(batch, from: position, by: source, retried: retried)
-            tell(stops.note(written.stopped, retried: retried))
+            tell(stops.note(written.stopped, retried: retried, version: source.version))
             position = written.position
+            report(Monitor.Progress(position: position, error: stops.error))
             if written.stopped.isEmpty { ahead = try await next }
             pause = Self.shortestPause
         }
@@ -84,8 +90,12 @@ struct RowFollower<Store: RowStore>: Sendable {
 
     private func tell(_ stopped: [StoppedChange]) {
         for change in stopped {
-            logger.error(
-                "a change cannot be applied to the read model; its shard's changes wait",
+            let isEarly = change.item.event.version > source.version
+            logger.log(
+                level: isEarly ? .info : .error,
+                isEarly
+                    ? "the read model waits at an event of a newer version until this program is upgraded"
+                    : "a change cannot be applied to the read model; its shard's changes wait",
                 metadata: metadata([
                     "shard.id": "\(source.kind)/\(change.item.shard)",
                     "entity": "\(String(decoding: change.item.event.entity, as: UTF8.self))",
@@ -102,6 +112,8 @@ struct RowFollower<Store: RowStore>: Sendable {
 /// The shards that wait at a failed change, and the time of the next attempt.
 private struct Stops {
     private var waits: [Int: (revision: UInt64?, next: ContinuousClock.Instant, pause: Duration)] = [:]
+    /// Without events of newer code, which are normal during a rollout.
+    private var errors: [Int: String] = [:]
 
     private static let pauses: ClosedRange<Duration> = .seconds(1)...(.seconds(10))
 
@@ -109,17 +121,19 @@ private struct Stops {
     init(_ shards: Set<Int>) { for shard in shards { waits[shard] = (nil, .now, Self.pauses.lowerBound) } }
 
     var isEmpty: Bool { waits.isEmpty }
+    var error: String? { errors.values.min() }
     var shards: Set<Int> { Set(waits.keys) }
     /// Shards whose next attempt is not due yet.
     var resting: Set<Int> { Set(waits.filter { $0.value.next > .now }.keys) }
 
     /// Handles the result of a batch.
     /// - Returns: failed changes that have not been logged yet.
-    mutating func note(_ stopped: [Int: StoppedChange], retried: Set<Int>) -> [StoppedChange] {
-        for shard in retried where stopped[shard] == nil { waits[shard] = nil }
+    mutating func note(_ stopped: [Int: StoppedChange], retried: Set<Int>, version: UInt32) -> [StoppedChange] {
+        for shard in retried where stopped[shard] == nil { (waits[shard], errors[shard]) = (nil, nil) }
         var news: [StoppedChange] = []
         for (shard, change) in stopped {
             let revision = change.item.event.revision
+            errors[shard] = change.item.event.version > version ? nil : change.error
             let last = waits[shard]
             let isKnown = last?.revision == revision
             if !isKnown { news.append(change) }
@@ -133,6 +147,8 @@ private struct Stops {
 /// A kind that a projection follows, and the code that applies its changes to the rows.
 package struct RowSource<Database>: Sendable {
     package var kind: String
+    /// The version of the kind's code in this program.
+    let version: UInt32
     package var apply: @Sendable (FeedItem, Database) throws -> Void
     /// Whether it handles erasures.
     package var hasErasures = false
@@ -142,7 +158,7 @@ package struct RowSource<Database>: Sendable {
         apply: @escaping @Sendable (Change<E>, Database) throws -> Void
     ) {
         let coder = JSONCoder<E.Event>()
-        kind = E.kind
+        (kind, version) = (E.kind, E.version)
         hasErasures = erased != nil
         self.apply = { item, database in
             if item.event.entity.isEmpty {

@@ -22,7 +22,11 @@ struct ClusterCommand: AsyncParsableCommand {
 struct ClusterStatusCommand: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show members, shard ownership and cluster health.")
+        abstract: "Show the cluster's problems, members and shard ownership.",
+        discussion: """
+            Each problem comes with its start, its nodes and what to do. A node that reaches no coordinator shows \
+            what it knows, and the command exits with 69.
+            """)
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
@@ -30,6 +34,8 @@ struct ClusterStatusCommand: AsyncParsableCommand, ShowingCommand {
     func run() async throws {
         let report = try await cluster.withCluster { try await ClusterOverview.of($0, timeout: cluster.limit) }
         if output.json { StandardOutput.json(report) } else { report.print() }
+        guard report.coordinator == 0 else { return }
+        throw CommandFailure(.unavailable, "unavailable", "no coordinator answers, so this is what one node knows.")
     }
 }
 
@@ -204,8 +210,7 @@ struct ClusterRemove: AsyncParsableCommand {
             .unavailable, "no-majority",
             "node \(target.id) cannot be removed: \(names) \(stuck.count == 1 ? "has" : "have") lost the "
                 + "majority of the replicas (\(away) cannot be reached), and a change of members needs a majority; "
-                + "nothing was done. Start those nodes again. If their disks are lost, make a backup of a node that "
-                + "is left (`journal backup`) and restore it as a new cluster (`journal restore`).")
+                + "nothing was done. \(ProblemType.noMajority.advice)")
     }
 
     private struct Removed: Encodable {
@@ -276,13 +281,24 @@ extension ClusterOverview {
     func print() {
         for line in summary + [""] { StandardOutput.line(line) }
         memberTable.print()
+        for line in problemLines { StandardOutput.line(line) }
+    }
+
+    var problemLines: [String] {
+        problems.flatMap { problem in
+            [
+                "", problem.name + (problem.since.map { " since \($0)" } ?? ""), "  " + Printable.text(problem.message),
+                "  " + Program.current.naming(problem.advice),
+            ]
+        }
     }
 
     var summary: [String] {
-        let up = members.count { $0.status == "up" }
+        let up = members.count { $0.status == "up" && $0.reachable }
         // Without the directory, which is not a shard of entities.
         let owned = shards.count { $0.owner != nil && $0.shard != "directory" }
         let count = shards.count { $0.shard != "directory" }
+        let owners = "\(count), \(owned == count ? "all" : "\(owned)") with an owner"
         let timers = heldTimers.map {
             [
                 "timers       \($0.count) held since the restore, the oldest due at \($0.since): "
@@ -292,9 +308,10 @@ extension ClusterOverview {
         return [
             "cluster      \(cluster)",
             "members      \(members.count { $0.status != "removed" }), \(up) up",
-            "shards       \(count), \(owned == count ? "all" : "\(owned)") with an owner",
-            "coordinator  node \(coordinator)",
+            "shards       \(coordinator == 0 ? "unknown" : owners)",
+            "coordinator  \(coordinator == 0 ? "none answers" : "node \(coordinator)")",
             "settled      \(settled ? "yes" : "no: replicas are being created or moved, or nodes are missing")",
+            "problems     \(problems.isEmpty ? "none" : "\(problems.count), see below")",
         ] + (timers ?? [])
     }
 
@@ -307,7 +324,7 @@ extension ClusterOverview {
             let isSilent = !member.reachable && member.status != "removed" && member.status != "down"
             table.add(
                 "\(member.node)", member.name, member.address, member.status + (isSilent ? ", silent" : ""),
-                "\(member.owns)", "\(member.replicas)")
+                coordinator == 0 ? "?" : "\(member.owns)", coordinator == 0 ? "?" : "\(member.replicas)")
         }
         return table
     }

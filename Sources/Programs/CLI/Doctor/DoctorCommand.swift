@@ -90,7 +90,7 @@ struct Finding: Encodable, Hashable {
         case openFiles = "open-files"
         case configuration, certificates, folder, journal
         case fileSystem = "file-system"
-        case space, flushes, cluster, members, shards, clocks, disks, versions, kinds, outbox, timers, effects
+        case space, flushes, cluster, members, shards, clocks, disks, versions, kinds, outbox, timers, effects, readers
     }
 
     var check: Check
@@ -120,14 +120,6 @@ struct Finding: Encodable, Hashable {
         return (hasColor ? style.applied(to: word) : word) + padded(word, 7) + check.rawValue
             + padded(check.rawValue, Self.nameWidth)
             + Printable.text(message + (advice.map { (message.hasSuffix(".") ? " " : ". ") + $0 } ?? ""))
-    }
-
-    /// `a`, `a and b`, `a, b and 7 more`.
-    static func list(_ items: [String], shown: Int = 3) -> String {
-        var items = items
-        if items.count > shown + 1 { items.replaceSubrange(shown..., with: ["\(items.count - shown) more"]) }
-        guard let last = items.popLast() else { return "" }
-        return items.isEmpty ? last : items.joined(separator: ", ") + " and " + last
     }
 }
 

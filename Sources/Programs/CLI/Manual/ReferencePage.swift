@@ -7,9 +7,11 @@ import HoldfastProtocol
 /// The pages of `docs/reference`, each printed from the list that the program uses. `ReferenceTests` compares
 /// them with the files.
 enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
-    case settings, commands, errors, metrics, http
+    case settings, commands, errors, metrics, http, alerts
+    /// `deploy/monitoring/alerts.yml`
+    case alertRules = "alert-rules"
 
-    /// In Markdown.
+    /// In Markdown; the rules in YAML.
     func text() throws -> String {
         let parts =
             switch self {
@@ -18,6 +20,8 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             case .errors: Self.ofErrors
             case .metrics: Self.ofMetrics
             case .http: Self.ofHTTP
+            case .alerts: Self.ofAlerts
+            case .alertRules: [Alert.ruleFile]
             }
         return parts.joined(separator: "\n\n")
     }
@@ -106,7 +110,7 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
     private static var ofMetrics: [String] {
         let introduction = """
             `GET /metrics` answers in Prometheus' text format. Counters begin at 0 when the node starts. The \
-            application's metrics (swift-metrics) follow the node's. `docs/operate/monitor.md` names the few that should wake you; other checks can wait until morning.
+            application's metrics (swift-metrics) follow the node's. The [alerts](alerts.md) cover what should wake you.
             """
         let metrics = sections(Metric.all) {
             "\($0.type.rawValue.capitalized)s"
@@ -116,6 +120,18 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             return (code(metric.name + labels), metric.meaning + alert)
         }
         return ["# Metrics", introduction] + metrics
+    }
+
+    private static var ofAlerts: [String] {
+        let introduction = """
+            The runbook for the [alert rules](../operate/monitor.md). In parentheses are the problem's name in \
+            `cluster status`, if it has one, and how long it must last before the alert fires.
+            """
+        let alerts = sections(Alert.all, heading: \.severity.capitalized) { alert in
+            let problem = alert.problem.map { code($0.rawValue) + ", " } ?? ""
+            return ("**\(alert.name)** (\(problem)\(alert.delay))", "\(alert.summary). \(alert.advice)")
+        }
+        return ["# Alerts", introduction] + alerts
     }
 
     private static var ofHTTP: [String] {

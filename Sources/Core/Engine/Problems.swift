@@ -1,0 +1,143 @@
+internal import HoldfastDirectory
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+package import HoldfastProtocol
+internal import HoldfastRaft
+internal import HoldfastShards
+
+/// The cluster's problems as one node knows them: its own findings, and those of the nodes that it hears.
+///
+/// They are not replicated, as they matter most when there is no majority.
+struct ProblemList {
+    /// The most urgent first.
+    private(set) var all: [Problem] = []
+    /// This node's findings that have lasted long enough.
+    private(set) var own: [Problem] = []
+    private var firstSeen: [String: (at: Instant, wall: WallTime)] = [:]
+    private var reports: [NodeID: (problems: [Problem], at: Instant)] = [:]
+
+    /// Bounds messages, answers and metrics. It holds for each type, so that none hides another.
+    private static let countMax = 20
+    /// A report expires, as its withdrawal may be lost.
+    private static let lifetime = Span.seconds(5)
+
+    mutating func heard(_ json: [UInt8], from peer: NodeID, now: Instant) {
+        reports[peer] = (try? JSON.decode([Problem].self, from: json)).map { ($0, now) }
+    }
+
+    mutating func update(_ found: [Problem], on node: NodeID, coordinator: NodeID?, now: Instant, wall: WallTime) {
+        let before = firstSeen
+        (firstSeen, own) = ([:], [])
+        for var problem in found {
+            let first = before[problem.id] ?? (at: now, wall: wall)
+            firstSeen[problem.id] = first
+            problem.since = problem.since ?? Timestamp.iso8601(milliseconds: first.wall.milliseconds)
+            if now - first.at >= (problem.type?.patience ?? .zero) { own.append(problem) }
+        }
+        own = Self.merged(own)
+        reports[node] = (own, now)
+        reports = reports.filter { now - $0.value.at <= Self.lifetime }
+        // In the same order on every node, so that all use the same words. The coordinator knows most.
+        let reporters = [coordinator].compactMap { $0 } + reports.keys.sorted()
+        all = Self.merged(reporters.flatMap { reports[$0]?.problems ?? [] })
+    }
+
+    /// Each problem once, with its first message and its earliest time.
+    private static func merged(_ problems: [Problem]) -> [Problem] {
+        let byID = Dictionary(problems.map { ($0.id, $0) }) { first, other in
+            var problem = first
+            problem.since = [first.since, other.since].compactMap { $0 }.min()
+            return problem
+        }
+        let byType = Dictionary(grouping: byID.sorted { $0.key < $1.key }.map(\.value), by: \.type)
+        let types: [ProblemType?] = ProblemType.allCases + [nil]
+        return types.flatMap { (byType[$0] ?? []).prefix(countMax) }
+    }
+}
+
+extension Engine {
+    /// The cluster's problems as of the last `findProblems`.
+    package var problems: [Problem] { problemList.all }
+
+    package var isCoordinator: Bool { directoryReplica?.servingTerm != nil }
+
+    /// Looks for problems, and tells the other nodes. To be called every second, within a turn.
+    /// - Parameter others: what only the shell can see.
+    package func findProblems(adding others: [Problem]) {
+        let hadProblems = !problemList.own.isEmpty
+        let found = (clusterStatus() ?? localStatus).diagnosis + diskProblems + shardProblems + others
+        problemList.update(found, on: node, coordinator: directoryReplica?.raft.leader, now: now, wall: time)
+        guard hadProblems || !problemList.own.isEmpty, let json = try? JSON.encode(problemList.own) else { return }
+        for peer in peers.order where UInt32(peers[peer]?.version ?? 0) >= FormatVersion.third {
+            post(.problems(json), to: peer)
+        }
+    }
+
+    /// A member as this node sees it.
+    func state(of member: Member, owned: Int, replicas: Int) -> ClusterStatus.MemberState {
+        var state = ClusterStatus.MemberState(
+            member, isReachable: member.id == node || peers.isInReach(member.id), owned: owned, replicas: replicas)
+        guard state.isReachable else { return state }
+        let link = peers[member.id]
+        state.clockAhead =
+            member.id == node
+            ? 0 : (link?.time(now: now, interval: settings.clockInterval)).map { ($0 - wall).milliseconds }
+        state.isDiskImpaired = link?.isImpaired(now: now, interval: settings.impairmentInterval) ?? disk.isImpaired
+        state.format = link.map { UInt32($0.version) } ?? settings.formats.upperBound
+        return state
+    }
+
+    /// What a node knows without the coordinator: the members, and which groups cannot have an owner or have none.
+    private var localStatus: ClusterStatus {
+        var ownerless: [ClusterStatus.ShardState] = []
+        func check(_ group: GroupID, _ name: @autoclosure () -> String, _ voters: [NodeID]) {
+            var voters = voters
+            if let replica = replica(group), replica.raft.configuration.voters.contains(node) {
+                guard replica.raft.leader == nil else { return }
+                voters = replica.raft.configuration.voters
+            } else if voters.isEmpty || 2 * voters.count(where: { $0 == node || peers.isInReach($0) }) > voters.count {
+                return
+            }
+            ownerless.append(
+                ClusterStatus.ShardState(
+                    shard: name(), group: group, voters: voters, learners: [], wanted: [], copies: 0, behind: []))
+        }
+        check(.directory, "directory", directoryReplica?.raft.configuration.voters ?? [])
+        for shard in directory?.shards ?? [] { check(shard.group, shard.name, shard.reported.voters) }
+        let members = directory?.members ?? []
+        return ClusterStatus(
+            cluster: cluster, coordinator: node, members: members.map { state(of: $0, owned: 0, replicas: 0) },
+            shards: ownerless, programs: runningKinds(members.map(\.id)))
+    }
+
+    var diskProblems: [Problem] {
+        guard disk.isImpaired else { return [] }
+        let (type, state): (ProblemType, String) = disk.isFull ? (.diskFull, "full") : (.diskStalled, "stalled")
+        return [Problem(type, nodes: [node], "the disk of node \(node) is \(state), so it takes no new commands")]
+    }
+
+    /// Each owner reports its shards. If several of a kind have the same problem, the first is the example.
+    private var shardProblems: [Problem] {
+        var found: [Problem] = []
+        for replica in replicas where replica.servingTerm != nil && replica.isShard {
+            func add(_ type: ProblemType, target: String = "", _ message: String) {
+                let subject = target.isEmpty ? replica.kind : "\(replica.kind)/\(target)"
+                found.append(Problem(type, nodes: [node], subject: subject, "\(replica.name) on node \(node) \(message)"))
+            }
+            if !mayServe(replica) {
+                let own = replica.isAbsent ? "lacks the kind" : "has other code"
+                add(.kindUnserved, "needs version \(replica.shard!.version), and the node's program \(own)")
+            }
+            let quarantined = replica.shard!.quarantines.union(
+                quarantine[replica.group].keys.map { String(decoding: $0, as: UTF8.self) })
+            if !quarantined.isEmpty {
+                add(.quarantine, "has \(Problem.list(quarantined.sorted().map { "“\($0)”" })) in quarantine")
+            }
+            for (type, summary) in replica.shard!.workSummaries() where summary.parked > 0 {
+                add(.workParked, "has \(summary.parked) parked \(type.rawValue)\(summary.parked == 1 ? "" : "s")")
+            }
+        }
+        return found
+    }
+}

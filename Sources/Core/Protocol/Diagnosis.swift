@@ -1,0 +1,100 @@
+internal import HoldfastDirectory
+internal import HoldfastEntities
+internal import HoldfastPrimitives
+
+extension ClusterStatus {
+    /// The problems that members and shards show at this moment. Each node draws them from its own view; a client does
+    /// so for a coordinator of release 0.2.
+    package var diagnosis: [Problem] {
+        var status = self
+        status.members.removeAll { $0.status == .removed }
+        return status.ownerProblems + status.members.flatMap(memberProblems) + status.clockProblems
+            + status.versionProblems
+    }
+
+    private var reachable: Set<NodeID> { Set(members.filter(\.isReachable).map(\.node)) }
+
+    private var ownerProblems: [Problem] {
+        let reachable = reachable
+        let ownerless = Dictionary(grouping: shards.filter { $0.owner == nil }) { shard in
+            !shard.voters.isEmpty && 2 * shard.voters.count(where: reachable.contains) <= shard.voters.count
+        }
+        func have(_ shards: [ShardState]) -> String {
+            Problem.list(shards.map(\.shard)) + (shards.count == 1 ? " has" : " have")
+        }
+        var found: [Problem] = []
+        if let lost = ownerless[true] {
+            let missing = Set(lost.flatMap(\.voters)).subtracting(reachable).sorted()
+            let cause = "node \(coordinator) cannot reach \(Problem.list(nodes: missing))"
+            found.append(Problem(.noMajority, nodes: missing, "\(have(lost)) no majority: \(cause)"))
+        }
+        if let electing = ownerless[false] {
+            let nodes = Set(electing.flatMap(\.voters)).sorted()
+            let message = "\(have(electing)) no owner, with replicas on \(Problem.list(nodes: nodes))"
+            found.append(Problem(.noOwner, nodes: nodes, message))
+        }
+        return found
+    }
+
+    private func memberProblems(_ member: MemberState) -> [Problem] {
+        let node = member.node
+        guard member.isReachable else {
+            let message = "node \(node) (\(member.name)) at \(member.address) does not answer node \(coordinator)"
+            return [Problem(.nodeUnreachable, nodes: [node], message)]
+        }
+        var found: [Problem] = []
+        // Newer nodes report their disks themselves.
+        if member.isDiskImpaired == true, (member.format ?? 0) < FormatVersion.third {
+            found.append(Problem(.diskFull, nodes: [node], "the disk of node \(node) is full or stalled"))
+        }
+        // Learners are expected to be behind.
+        let behind = shards.filter { shard in
+            shard.behind.contains { $0.node == node && $0.entries > 10_000 } && shard.voters.contains(node)
+        }
+        if !behind.isEmpty {
+            let message = "node \(node) lacks more than 10,000 entries of \(Problem.list(behind.map(\.shard)))"
+            found.append(Problem(.replicaBehind, nodes: [node], message))
+        }
+        return found
+    }
+
+    /// A second is far more than the error of NTP, or the time of a message.
+    private var clockProblems: [Problem] {
+        // In seconds, so that no difference overflows.
+        let clocks = members.compactMap { member in
+            member.clockAhead.map { (node: member.node, ahead: Double($0) / 1_000) }
+        }.sorted { $0.ahead < $1.ahead }
+        guard let first = clocks.first, let last = clocks.last, last.ahead - first.ahead > 1 else { return [] }
+        let median = clocks[(clocks.count - 1) / 2].ahead
+        let astray = clocks.filter { abs($0.ahead - median) > 1 }
+        guard clocks.count > 2, astray.count == 1, let one = astray.first else {
+            let (nodes, seconds) = ([first.node, last.node].sorted(), Int64(last.ahead - first.ahead + 0.5))
+            let message = "the clocks of \(Problem.list(nodes: nodes)) are \(seconds) s apart"
+            return [Problem(.clocksApart, nodes: nodes, message)]
+        }
+        let distance = "\(Int64(abs(one.ahead - median) + 0.5)) s \(one.ahead > median ? "ahead of" : "behind")"
+        return [Problem(.clocksApart, nodes: [one.node], "the clock of node \(one.node) is \(distance) the others'")]
+    }
+
+    private var versionProblems: [Problem] {
+        var found: [Problem] = []
+        let older = members.filter { ($0.format ?? .max) < FormatVersion.newest }.map(\.node)
+        if !older.isEmpty {
+            let message = "an older Holdfast runs on \(Problem.list(nodes: older)), and may not report its problems"
+            found.append(Problem(.versionsDiffer, nodes: older, message))
+        }
+        let reachable = reachable
+        var versions: [String: [NodeID: UInt32]] = [:]
+        for program in programs ?? [] where reachable.contains(program.node) {
+            for kind in program.kinds where !StableName.isReserved(kind.kind) { versions[kind.kind, default: [:]][program.node] = kind.version }
+        }
+        for (kind, running) in versions.sorted(by: { $0.key < $1.key }) {
+            let newest = running.values.max() ?? 0
+            let nodes = running.filter { $0.value < newest }.keys.sorted()
+            guard !nodes.isEmpty else { continue }
+            let message = "version \(newest) of “\(kind)” does not run on \(Problem.list(nodes: nodes)) yet"
+            found.append(Problem(.versionsDiffer, nodes: nodes, subject: kind, message))
+        }
+        return found
+    }
+}

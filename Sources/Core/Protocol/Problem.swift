@@ -1,0 +1,216 @@
+package import HoldfastPrimitives
+
+/// Something that an operator has to fix. Nodes find problems and tell each other; `cluster status`, `doctor`, HTTP,
+/// metrics and log show that one list. The JSON keys are part of the public interface.
+package struct Problem: Codable, Hashable, Sendable {
+    /// The name of its `ProblemType`. A newer program may report one that this one does not know.
+    package var name: String
+    /// The nodes that cause it, or on which it occurs.
+    package var nodes: [NodeID]
+    /// The kind, handler, consumer or read model that it concerns; empty if none.
+    package var subject: String
+    package var message: String
+    /// ISO 8601; nil if no node has watched it, as with release 0.2.
+    package var since: String?
+    /// What to do, in whole sentences.
+    package var advice: String
+
+    package init(
+        _ type: ProblemType, nodes: [NodeID], subject: String = "", since: WallTime? = nil, _ message: String
+    ) {
+        (name, advice) = (type.rawValue, type.advice)
+        (self.nodes, self.subject) = (nodes, subject)
+        // It may quote an application's error of any length.
+        self.message = String(decoding: message.utf8.prefix(600), as: UTF8.self)
+        self.since = since.map { Timestamp.iso8601(milliseconds: $0.milliseconds) }
+    }
+
+    package var type: ProblemType? { ProblemType(rawValue: name) }
+
+    /// Stays the same while the problem lasts, whichever node reports it.
+    package var id: String {
+        switch type {
+        case .noMajority, .noOwner, .clocksApart, .versionsDiffer, .formsDiffer: "\(name) \(subject)"
+        default: "\(name) \(subject) \(nodes)"
+        }
+    }
+
+    /// `a`, `a and b`, `a, b, c and 7 more`.
+    package static func list(_ items: [String]) -> String {
+        var items = items
+        if items.count > 4 { items.replaceSubrange(3..., with: ["\(items.count - 3) more"]) }
+        guard let last = items.popLast() else { return "" }
+        return items.isEmpty ? last : items.joined(separator: ", ") + " and " + last
+    }
+
+    /// `node 2`, `nodes 2 and 3`.
+    package static func list(nodes: [NodeID]) -> String {
+        (nodes.count == 1 ? "node " : "nodes ") + list(nodes.map(\.description))
+    }
+}
+
+/// All types of problem, the most urgent first. The alert rules and their runbook are printed from this list.
+package enum ProblemType: String, CaseIterable, Sendable {
+    case noMajority = "no-majority"
+    case noOwner = "no-owner"
+    case kindUnserved = "kind-unserved"
+    case diskFull = "disk-full"
+    case diskStalled = "disk-stalled"
+    case backlogFull = "backlog-full"
+    case openFiles = "open-files"
+    case nodeUnreachable = "node-unreachable"
+    case replicaBehind = "replica-behind"
+    case diskLow = "disk-low"
+    case walHeld = "wal-held"
+    case certificateExpiring = "certificate-expiring"
+    case clocksApart = "clocks-apart"
+    case versionsDiffer = "versions-differ"
+    case formsDiffer = "forms-differ"
+    case quarantine
+    case workFailing = "work-failing"
+    case workParked = "work-parked"
+    case consumerBehind = "consumer-behind"
+    case consumerStopped = "consumer-stopped"
+    case readModelBehind = "read-model-behind"
+    case readModelStopped = "read-model-stopped"
+
+    /// Whether requests are refused because of it.
+    package var isCritical: Bool {
+        [.noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .openFiles].contains(self)
+    }
+
+    /// How long it must last to be shown, as elections, restarts and bursts cause some for a moment.
+    package var patience: Span {
+        switch self {
+        case .noMajority, .nodeUnreachable, .clocksApart: .seconds(3)
+        case .noOwner, .kindUnserved, .replicaBehind: .seconds(5)
+        default: .zero
+        }
+    }
+
+    /// Reveals nothing of an application, as `/readyz` shows it without a token.
+    package func headline(nodes: [NodeID]) -> String {
+        "\(rawValue): \(summary)" + (nodes.isEmpty ? "" : " (\(Problem.list(nodes: nodes)))")
+    }
+
+    /// What it means.
+    package var summary: String { texts.summary }
+    /// What to do.
+    package var advice: String { texts.advice }
+
+    private var texts: (summary: String, advice: String) {
+        switch self {
+        case .noMajority:
+            (
+                "shards have no majority and refuse requests",
+                "If the nodes are restarting, wait. Otherwise start them, or repair the network. If they are lost "
+                    + "for good, run `holdfast cluster recover`."
+            )
+        case .noOwner:
+            (
+                "shards have no owner",
+                "Look for slow disks and lost connections in the logs of the nodes that have their replicas."
+            )
+        case .kindUnserved:
+            (
+                "no reachable program can serve some shards of a kind",
+                "Start programs with that kind, in the version that `holdfast kinds` shows for the shards."
+            )
+        case .diskFull:
+            (
+                "a disk has less free space than its reserve",
+                "Free or add space on that disk. The node then continues by itself."
+            )
+        case .diskStalled:
+            (
+                "disk writes are stalled",
+                "End the process that locks `journal.db`, or check the disk. If it is broken, replace the node."
+            )
+        case .backlogFull:
+            (
+                "a shard refuses more timers, or more work for one receiver or handler",
+                "Repair the receiver or handler, or make room with `holdfast outbox drop`. For timers, cancel some."
+            )
+        case .openFiles:
+            (
+                "the limit of open files is reached, and new connections wait",
+                "Raise the limit (`ulimit -n`, `LimitNOFILE`) and restart the node, or close idle clients."
+            )
+        case .nodeUnreachable:
+            (
+                "a node cannot be reached",
+                "Start the node, or repair the network. Stop no other node meanwhile. If it is lost, start a new "
+                    + "one and run `holdfast cluster remove` for the old one."
+            )
+        case .replicaBehind:
+            (
+                "a replica is more than 10,000 entries behind",
+                "Wait if the lag in `holdfast cluster shards` shrinks. Otherwise check the node's disk and network."
+            )
+        case .diskLow:
+            ("a disk has less than 1 GiB free", "Free or add space on that disk, or keep less history (`--retain`).")
+        case .walHeld:
+            ("the write-ahead log grows because of a long read", "End the process that reads `journal.db`.")
+        case .certificateExpiring:
+            (
+                "the certificate of a node or its CA expires within 14 days",
+                "Replace its file. The node reloads it without a restart."
+            )
+        case .clocksApart:
+            (
+                "clocks are more than a second apart",
+                "Synchronize them with NTP: timers, certificates and event times depend on them."
+            )
+        case .versionsDiffer:
+            (
+                "nodes run different versions of Holdfast or of a kind",
+                "Upgrade the older nodes, one at a time."
+            )
+        case .formsDiffer:
+            (
+                "programs store a kind in different forms under one version number",
+                "Raise the kind's `version` in the changed program, or run the previous program again."
+            )
+        case .quarantine:
+            (
+                "entities are in quarantine",
+                "`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas "
+                    + "differ, run `holdfast entity remake`."
+            )
+        case .workFailing:
+            (
+                "messages or effects have failed three times or more",
+                "Repair the receiver or handler; `holdfast outbox list` shows its errors. Retries continue by "
+                    + "themselves."
+            )
+        case .workParked:
+            (
+                "messages, timers or effects are parked",
+                "`holdfast outbox list --parked` says why. Fix the cause and run `holdfast outbox retry --all`, or "
+                    + "drop them."
+            )
+        case .consumerBehind:
+            (
+                "a consumer is 15 minutes behind, or 1,000 entries and 5 seconds",
+                "Start its reader, or add readers. If nobody needs it, run `holdfast consumer delete`."
+            )
+        case .consumerStopped:
+            (
+                "a consumer cannot continue from its position",
+                "Choose a new position with `holdfast consumer reset`, and restart its reader."
+            )
+        case .readModelBehind:
+            (
+                "a read model is 15 minutes behind, or 1,000 entries and 5 seconds",
+                "Wait if it is being built. In a rollout, upgrade the node that writes it. Otherwise check its "
+                    + "database."
+            )
+        case .readModelStopped:
+            (
+                "a read model cannot continue",
+                "Fix the error in the projection or its database. `projection skip` skips a failing change, and "
+                    + "`projection rebuild` starts over."
+            )
+        }
+    }
+}

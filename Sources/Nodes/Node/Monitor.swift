@@ -1,0 +1,194 @@
+internal import HoldfastDirectory
+internal import HoldfastEngine
+internal import HoldfastEntities
+internal import HoldfastJournal
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import HoldfastTransport
+internal import Logging
+internal import Synchronization
+
+/// Has the engine look for problems every second, adds those that it cannot see, and logs when each begins and ends.
+final class Monitor: Sendable {
+    /// A read model that this process writes, and one of its kinds; without a kind, its database.
+    struct Model: Hashable {
+        var name: String
+        var kind = ""
+    }
+
+    struct Progress {
+        var position: FeedPosition?
+        /// Why it cannot continue.
+        var error: String?
+    }
+
+    /// The writers of read models keep it up to date.
+    let models = Mutex<[Model: Progress]>([:])
+    /// As last measured.
+    let lags = Mutex<[ReaderLag]>([])
+
+    /// Runs until its task is cancelled.
+    func run(_ node: Node) async {
+        // In a task of its own, as it waits for shards that may have no owner.
+        async let measuring: Void = measureReaders(node)
+        var logged: [Problem] = []
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            let found = machineProblems(node) + readerProblems(on: node.id)
+            let problems = try? await node.onLoop { core in
+                let files = Problem(.openFiles, nodes: [node.id], "node \(node.id) has reached its limit of open files")
+                if !core.hasStopped {
+                    core.turn { $0.findProblems(adding: found + (core.transport.accepting.isShort ? [files] : [])) }
+                }
+                return core.engine.problems
+            }
+            guard let problems else { continue }
+            log(problems, after: logged, to: node.logger)
+            logged = problems
+        }
+        await measuring
+    }
+
+    private func log(_ problems: [Problem], after earlier: [Problem], to logger: Logger) {
+        let (current, known) = (Set(problems.map(\.id)), Set(earlier.map(\.id)))
+        func metadata(_ problem: Problem) -> Logger.Metadata {
+            ["problem": "\(problem.name)", "error": "\(problem.message)", "since": "\(problem.since ?? "")"]
+        }
+        for problem in earlier where !current.contains(problem.id) {
+            logger.info("a problem has ended", metadata: metadata(problem))
+        }
+        for problem in problems where !known.contains(problem.id) {
+            var values = metadata(problem)
+            values["advice"] = "\(problem.advice)"
+            logger.warning("the cluster has a problem", metadata: values)
+        }
+    }
+
+    private func machineProblems(_ node: Node) -> [Problem] {
+        Self.problems(
+            of: node.journal.health,
+            certificates: node.security.map {
+                [CertificateTerm($0.certificate, of: "certificate"), CertificateTerm($0.authority, of: "CA")]
+            } ?? [], on: node.id, at: MonotonicClock().wall)
+    }
+
+    static func problems(of disk: JournalHealth, certificates: [CertificateTerm], on node: NodeID, at now: WallTime)
+        -> [Problem]
+    {
+        var found: [Problem] = []
+        if !disk.isFull, disk.freeBytes < 1 << 30 {
+            found.append(Problem(.diskLow, nodes: [node], "node \(node) has \(disk.freeBytes >> 20) MiB free"))
+        }
+        if disk.isWALHeld {
+            let message = "the write-ahead log of node \(node) has \(disk.walBytes >> 20) MiB and grows"
+            found.append(Problem(.walHeld, nodes: [node], message))
+        }
+        for term in certificates where [.endsSoon, .ended].contains(term.standing(at: now.milliseconds / 1_000)) {
+            let end = Timestamp.iso8601(milliseconds: term.end * 1_000)
+            let message = "the \(term.file) of node \(node) is valid until \(end)"
+            found.append(Problem(.certificateExpiring, nodes: [node], subject: term.file, message))
+        }
+        return found
+    }
+
+    // MARK: Consumers and read models
+
+    private func readerProblems(on node: NodeID) -> [Problem] {
+        let stopped = models.withLock { $0 }.compactMap { model, progress in
+            progress.error.map {
+                let message = "the read model “\(model.name)” on node \(node) has stopped: \($0)"
+                return Problem(.readModelStopped, nodes: [node], subject: model.name, message)
+            }
+        }
+        return stopped
+            + lags.withLock { $0 }.filter { lag in lag.isConsumer || !stopped.contains { $0.subject == lag.name } }
+            .compactMap { $0.problem(on: node) }
+    }
+
+    private func measureReaders(_ node: Node) async {
+        var pause = Duration.zero
+        while (try? await Task.sleep(for: max(.seconds(3), min(pause, .seconds(60))))) != nil {
+            let measured = await measure(node)
+            lags.withLock { $0 = measured }
+            // Each reader costs questions to all shards of its kind: at most a few hundred a second.
+            pause = .milliseconds(10 * measured.reduce(0) { $0 + $1.shards })
+        }
+    }
+
+    /// The coordinator measures the consumers. A reader keeps its last lag while its shards do not answer.
+    private func measure(_ node: Node) async -> [ReaderLag] {
+        let last = lags.withLock { $0 }
+        var readers = models.withLock { $0 }.filter { $0.value.position != nil }.map {
+            ReaderLag(isConsumer: false, name: $0.key.name, kind: $0.key.kind, position: $0.value.position)
+        }
+        let hasConsumers = try? await node.onLoop { core in
+            core.engine.isCoordinator && core.engine.directory?.kinds.contains { $0.name == ConsumerRecord.kind } == true
+        }
+        if hasConsumers == true {
+            let consumers = try? await node.consumers(timeout: .seconds(2)).recorded().map {
+                ReaderLag(isConsumer: true, name: $0.name, kind: $0.feed, position: $0.position)
+            }
+            readers += consumers ?? last.filter(\.isConsumer)
+        }
+        var measured: [ReaderLag] = []
+        for (kind, readers) in Dictionary(grouping: readers, by: \.kind) {
+            do {
+                let questions = try await KindQuestions(kind) { await node.untraced($0, timeout: .seconds(2)) }
+                let end = try await questions.feed(.now, limit: 0, isFresh: true).position
+                var lags: [ReaderLag] = []
+                for reader in readers { lags.append(try await reader.measured(to: end, questions)) }
+                measured += lags
+            } catch {
+                measured += last.filter { $0.kind == kind }
+            }
+        }
+        return measured
+    }
+}
+
+/// How far a consumer or a read model is behind in the feed of one kind.
+package struct ReaderLag: Sendable {
+    package var isConsumer: Bool
+    package var name: String
+    package var kind: String
+    var position: FeedPosition?
+    /// Log entries after its position.
+    package var entries: UInt64 = 0
+    /// The age of the oldest event after its position.
+    package var seconds: Int64 = 0
+    var oldest: WallTime?
+    var shards = 0
+    /// Why the feed cannot be read from its position.
+    var error: String?
+
+    fileprivate func measured(to end: FeedPosition, _ questions: KindQuestions) async throws -> ReaderLag {
+        var lag = ReaderLag(isConsumer: isConsumer, name: name, kind: kind, position: position, shards: questions.shards)
+        let now = MonotonicClock().wall
+        do throws(FeedError) {
+            // The next event of each shard.
+            let next = try await questions.feed(
+                position.map(FeedStart.after) ?? .oldest, limit: questions.shards, isFresh: false)
+            lag.oldest = next.events.map(\.event.recordedAt).min()
+        } catch {
+            guard [.positionGone, .positionOfAnotherHistory].contains(error.failure.code) else { throw error }
+            lag.error = error.failure.message
+        }
+        // Entries without events, as after elections, are never acknowledged.
+        guard let oldest = lag.oldest else { return lag }
+        lag.entries = (position ?? questions.beginning).entries(to: end)
+        lag.seconds = max(0, (now - oldest).milliseconds / 1_000)
+        return lag
+    }
+
+    func problem(on node: NodeID) -> Problem? {
+        let reader = isConsumer ? "the consumer “\(name)”" : "the read model “\(name)” on node \(node)"
+        let nodes = isConsumer ? [] : [node]
+        if let error {
+            let type: ProblemType = isConsumer ? .consumerStopped : .readModelStopped
+            return Problem(type, nodes: nodes, subject: name, "\(reader) has stopped: \(error)")
+        }
+        guard seconds >= 900 || (seconds >= 5 && entries >= 1_000) else { return nil }
+        return Problem(
+            isConsumer ? .consumerBehind : .readModelBehind, nodes: nodes, subject: name, since: oldest,
+            "\(reader) is \(entries) entries and \(seconds) s behind the events of “\(kind)”")
+    }
+}
