@@ -221,22 +221,11 @@ extension Engine {
                 learners: own.report.learners, wanted: directory.directoryVoters,
                 copies: directory.directoryVotersWanted, commit: own.report.commit,
                 behind: own.behind), at: 0)
-        let members = directory.members.map { member in
-            var state = ClusterStatus.MemberState(
-                node: member.id, name: member.name, address: member.address.description, status: member.status,
-                isReachable: isReachable(member.id), owned: owned[member.id] ?? 0, replicas: held[member.id] ?? 0)
-            guard state.isReachable else { return state }
-            let link = peers[member.id]
-            state.clockAhead =
-                (link?.time(now: now, interval: settings.clockInterval)).map { ($0 - wall).milliseconds } ?? 0
-            state.isDiskImpaired = link?.isImpaired(now: now, interval: settings.impairmentInterval) ?? disk.isImpaired
-            state.format = link.map { UInt32($0.version) } ?? settings.formats.upperBound
-            return state
-        }
+        let members = directory.members.map { state(of: $0, owned: owned[$0.id] ?? 0, replicas: held[$0.id] ?? 0) }
         return ClusterStatus(
             cluster: cluster, coordinator: node, members: members, shards: shards,
-            programs: runningKinds(directory.members.map(\.id)),
-            timersHeldBefore: directory.timersHeldBefore, format: directory.formatFloor)
+            programs: runningKinds(directory.members.filter { $0.status != .removed }.map(\.id)),
+            timersHeldBefore: directory.timersHeldBefore, format: directory.formatFloor, problems: problems)
     }
 
     private func isReachable(_ peer: NodeID) -> Bool { peer == node || peers.isInReach(peer) }

@@ -210,7 +210,7 @@ extension Engine {
         return ClusterMap(
             cluster: cluster, node: node, directoryIndex: replica?.applied.rawValue ?? 0,
             members: directory.members, kinds: directory.kinds, owners: owners,
-            pausedEffects: directory.pausedEffects)
+            pausedEffects: directory.pausedEffects, problems: problems)
     }
 
 }

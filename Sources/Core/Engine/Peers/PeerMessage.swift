@@ -24,6 +24,8 @@ enum PeerMessage {
     case checkpointHeld(GroupID, index: LogIndex)
     /// The kinds that the sender's program runs, and `kind:version` of those above version 1.
     case kinds([String])
+    /// The problems that the sender has found, as JSON. From version 3 on.
+    case problems([UInt8])
     /// What the sender's wall clock says.
     case clock(WallTime)
     /// The coordinator's order to the leader of a group.
@@ -89,6 +91,9 @@ extension ByteWriter {
             write(UInt8(9))
             write(group.rawValue)
             write(index.rawValue)
+        case .problems(let json):
+            write(UInt8(30))
+            writeLong(json)
         case .clock(let wall):
             write(UInt8(11))
             write(wall.milliseconds)
@@ -198,6 +203,7 @@ extension ByteReader {
             // Every name takes bytes, so the frame bounds the list.
             for _ in 0..<count { kinds.append(try readShortString()) }
             return .kinds(kinds)
+        case 30: return .problems(try readLong(limit: Self.fieldBytesMax))
         case 20: return .crashNotice(try readCrashNotice())
         case let other: throw MalformedBytes("peer message \(other) is not known")
         }

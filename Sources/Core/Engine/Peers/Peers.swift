@@ -254,6 +254,7 @@ extension Engine {
             admit(OpenRequest(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
         case .reply(let id, let response): forwardedReply(id, response, from: peer)
         case .kinds(let kinds): peers[peer]?.runs(kinds)
+        case .problems(let json): problemList.heard(json, from: peer, now: now)
         case .clock(let wall): peers[peer]?.clock = (wall, now)
         case .report(let reports): coordinator.heard(reports, now: now)
         case .order(let order): obey(order)

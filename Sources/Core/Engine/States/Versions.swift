@@ -174,7 +174,7 @@ extension Engine {
     }
 
     /// Kinds of this program that cannot be used yet: not registered, or with shards whose owner is unknown. Shards
-    /// without a majority are in `lostMajorities` instead.
+    /// without a majority do not count.
     var unservedKinds: [String] {
         runtimes.keys.sorted().filter { kind in
             // The cluster's own kinds are registered at their first use.
