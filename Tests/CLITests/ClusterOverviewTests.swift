@@ -38,6 +38,16 @@ import Testing
         #expect(!report.settled)
     }
 
+    @Test func `the problems of an older coordinator are drawn from its answer`() throws {
+        let report = try report("[]")
+        #expect(report.summary.contains("members      2, 1 up"))
+        #expect(
+            report.problemLines == [
+                "", "node-unreachable", "  node 2 (node-2) at 127.0.0.1:7401 does not answer node 1",
+                "  " + ProblemType.nodeUnreachable.advice,
+            ])
+    }
+
     @Test func `a member that is not heard is silent`() throws {
         #expect(
             try report("[]").memberTable.lines == [

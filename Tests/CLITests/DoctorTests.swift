@@ -1,3 +1,4 @@
+import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
@@ -163,23 +164,15 @@ import Testing
             #"{"shard": "\#($1)", "group": \#($0), "owner": 1, "term": 1, "voters": [1, 2, 3], "learners": [], "wanted": [1, 2, 3], "copies": 3, "commit": 5, "behind": []}"#
         }
         let json = """
-            {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "format": \(FormatVersion.newest), "members": [\(members.joined(separator: ","))], "shards": [\(shards.joined(separator: ","))]}
+            {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "problems": [], "format": \(FormatVersion.newest), "members": [\(members.joined(separator: ","))], "shards": [\(shards.joined(separator: ","))]}
             """
         var status = try JSON.decode(ClusterStatus.self, from: Array(json.utf8))
         change(&status)
         return status
     }
 
-    private func cluster(
-        versions: [UInt32] = [1, 1, 1], _ shard: KindDocument.Shard? = nil,
-        _ change: (inout ClusterStatus) -> Void = { _ in }
-    ) throws -> [Finding] {
-        let members = versions.enumerated().map { KindDocument.Member(node: NodeID(UInt32($0 + 1)), version: $1) }
-        var reading = ClusterChecks(status: .success(try status(change)))
-        reading.kinds = [
-            KindDocument(kind: "counter", program: nil, members: members, shards: shard.map { [$0] } ?? [])
-        ]
-        return reading.findings
+    private func cluster(_ change: (inout ClusterStatus) -> Void = { _ in }) throws -> [Finding] {
+        ClusterChecks(status: .success(try status(change))).findings
     }
 
     @Test func `a sound cluster has no problem and nothing to know`() throws {
@@ -196,61 +189,71 @@ import Testing
             for member in 1...2 { $0.members[member].isReachable = false }
             $0.shards[1].owner = nil
         }
-        #expect(problems(two) == [.members, .shards])
-        #expect(text(two).contains("counter/0 has no majority") && text(two).contains("Start nodes 2 and 3"))
-        #expect(try text(cluster { $0.shards[1].owner = nil }).contains("no owner at the moment"))
+        #expect(problems(two) == [.shards, .members, .members])
+        #expect(text(two).contains("counter/0 has no majority") && text(two).contains("cannot reach nodes 2 and 3"))
+        #expect(try text(cluster { $0.shards[1].owner = nil }).contains("counter/0 has no owner"))
     }
 
     @Test func `one clock astray is named, and two nodes' are apart`() throws {
         let third = try cluster { $0.members[2].clockAhead = 95_000 }
         #expect(
             problems(third) == [.clocks]
-                && text(third).contains("the clock of node 3 (n3) is 95 s ahead of the others'"))
+                && text(third).contains("the clock of node 3 is 95 s ahead of the others'"))
         // The coordinator's own clock is wrong.
         let first = try cluster { for member in 1...2 { $0.members[member].clockAhead = 95_000 } }
-        #expect(text(first).contains("the clock of node 1 (n1) is 95 s behind the others'"))
+        #expect(text(first).contains("the clock of node 1 is 95 s behind the others'"))
         let two = try cluster {
             $0.members.removeLast()
             $0.members[1].clockAhead = -86_400_000 * 3
         }
-        #expect(text(two).contains("the clocks of nodes 2 (n2) and 1 (n1) are 3 days apart"))
+        #expect(text(two).contains("the clocks of nodes 1 and 2 are 259200 s apart"))
         #expect(
             try problems(cluster { ($0.members[0].clockAhead, $0.members[2].clockAhead) = (.min, .max) }) == [.clocks])
         #expect(try problems(cluster { $0.members[2].clockAhead = 400 }).isEmpty)
     }
 
-    @Test func `full disks, older programs and entities in quarantine are problems`() throws {
-        #expect(try problems(cluster { $0.members[1].isDiskImpaired = true }) == [.disks])
-        #expect(try problems(cluster { $0.members[1].format = 1 }) == [.versions])
-        #expect(try problems(cluster(versions: [2, 2, 1])) == [.versions])
-        let quarantined = KindDocument.Shard(
-            shard: "counter/0", version: 1, owner: NodeID(1), problem: nil,
-            quarantined: [KindDocument.Quarantined(id: "alice", reason: "it cannot be read")])
-        #expect(try text(cluster(quarantined)).contains("counter/alice is in quarantine: it cannot be read"))
-        let unserved = KindDocument.Shard(
-            shard: "counter/0", version: 2, owner: NodeID(1), problem: "its owner runs version 1", quarantined: [])
-        #expect(try problems(cluster(unserved)) == [.kinds])
+    @Test func `a removed member is no problem`() throws {
+        let findings = try cluster { ($0.members[2].status, $0.members[2].isReachable) = (.removed, false) }
+        #expect(problems(findings).isEmpty && text(findings).contains("2 nodes are in the cluster"))
+    }
+
+    @Test func `older programs, their full disks and replicas far behind are problems`() throws {
+        #expect(
+            try problems(cluster { ($0.members[1].isDiskImpaired, $0.members[1].format) = (true, 2) })
+                == [.disks, .versions])
+        let mixed = try cluster {
+            $0.programs = (UInt32(1)...3).map {
+                RunningKinds(node: NodeID($0), kinds: [RunningKinds.Version(kind: "counter", version: min($0, 2))])
+            }
+        }
+        #expect(text(mixed).contains("version 2 of “counter” does not run on node 1 yet"))
+        for (entries, expected) in [(10_000, []), (10_001, [.shards])] as [(UInt64, [Finding.Check])] {
+            let lag = ClusterStatus.Lag(node: NodeID(2), entries: entries)
+            #expect(try problems(cluster { $0.shards[1].behind = [lag] }) == expected)
+        }
         // Not finalized on purpose, to be able to go back.
         let upgraded = try cluster { $0.format = 1 }
         #expect(problems(upgraded).isEmpty && text(upgraded).contains("cluster finalize"))
     }
 
     @Test func `what cannot be delivered is a problem, and what an operator has paused is none`() throws {
-        var reading = ClusterChecks(status: .success(try status()), pausedEffects: ["receipts"])
+        let reading = ClusterChecks(status: .success(try status()), pausedEffects: ["receipts"])
         #expect(problems(reading.findings).isEmpty && text(reading.findings).contains("effects of receipts are paused"))
-        reading.parked = 1
-        #expect(text(reading.findings).contains("1 message or effect cannot be delivered"))
+        let parked = [Problem(.workParked, nodes: [NodeID(1)], "parked")]
+        #expect(try problems(cluster { $0.problems = parked }) == [.outbox])
+        let cutOff = ClusterChecks(status: .failure(Failure(.unavailable, "no answer")), problems: parked)
+        #expect(problems(cutOff.findings) == [.cluster, .outbox])
     }
 
     @Test func `a coordinator of an older program leaves out what it does not know`() throws {
         let findings = try cluster {
-            $0.format = nil
+            ($0.format, $0.problems) = (nil, nil)
             for member in $0.members.indices {
                 ($0.members[member].clockAhead, $0.members[member].isDiskImpaired, $0.members[member].format) = (
                     nil, nil, nil
                 )
             }
         }
-        #expect(findings.map(\.check) == [.members, .shards, .kinds])
+        #expect(findings.map(\.check) == [.members, .shards])
     }
 }

@@ -56,6 +56,7 @@ import Testing
         "/v1/entities/{kind}/{id}/events": .refused,
         "/v1/entities/{kind}/{id}/{name}": .refused,
         "/v1/cluster": .refused, "/v1/projections": .refused, "/metrics": .refused, "/v1/effects": .refused,
+        "/v1/projections/rebuild": .refused, "/v1/projections/skip": .refused,
         "/v1/effects/pause": .refused,
         "/v1/effects/resume": .refused,
         "/v1/outbox/retry": .refused, "/v1/outbox/drop": .refused, "/v1/cluster/move": .refused,

@@ -1,9 +1,12 @@
 import Foundation
 import Holdfast
 import HoldfastEngine
+import HoldfastJournal
 import HoldfastPrimitives
 import HoldfastProtocol
 import Testing
+
+@testable import HoldfastNode
 
 @Suite(.timeLimit(.minutes(1)))
 struct StatusTests {
@@ -29,6 +32,38 @@ struct StatusTests {
         while try await owned().count > 1, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }
         // The directory of two members has one voter.
         #expect(try await owned() == ["directory"])
+        while await !one.obstacles().contains(where: { $0.hasPrefix("no-majority") }), ContinuousClock.now < end {
+            try await Task.sleep(for: .milliseconds(50))
+        }
+        let problems = try #require(await one.status().problems)
+        #expect(problems.map(\.name) == ["no-majority", "node-unreachable"])
+        #expect(
+            problems.first?.message
+                == "counter/0, counter/1, counter/2 and counter/3 have no majority: node 1 cannot reach node 2")
+        #expect(await one.measurements()?.problems == problems)
+        #expect(await one.obstacles().first == "no-majority: shards have no majority and refuse requests (node 2)")
         await one.stop()
+    }
+
+    @Test func `little space, a held log and the end of a certificate are problems`() {
+        func names(free: UInt64 = 1 << 30, isHeld: Bool = false, days: Int64 = 15) -> [String] {
+            var disk = JournalHealth()
+            (disk.freeBytes, disk.isWALHeld) = (free, isHeld)
+            let term = CertificateTerm(file: "CA", begin: -1_000_000, end: days * 86_400)
+            return Monitor.problems(of: disk, certificates: [term], on: NodeID(1), at: .zero).map(\.name)
+        }
+        #expect(names().isEmpty)
+        #expect(names(free: 900 << 20, isHeld: true) == ["disk-low", "wal-held"])
+        #expect(names(days: 13) == ["certificate-expiring"] && names(days: -1) == ["certificate-expiring"])
+    }
+
+    @Test func `a reader is behind by many entries or by a long time, and stopped by a lost position`() {
+        func name(_ entries: UInt64, _ seconds: Int64, isConsumer: Bool = true, error: String? = nil) -> String? {
+            ReaderLag(isConsumer: isConsumer, name: "a", kind: "b", entries: entries, seconds: seconds, error: error)
+                .problem(on: NodeID(1))?.name
+        }
+        #expect(name(999, 899) == nil && name(100_000, 4) == nil)
+        #expect(name(1_000, 5) == "consumer-behind" && name(1, 900, isConsumer: false) == "read-model-behind")
+        #expect(name(0, 0, error: "trimmed") == "consumer-stopped")
     }
 }

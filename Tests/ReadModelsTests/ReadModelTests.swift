@@ -194,11 +194,14 @@ import Testing
                 for number in 0..<10 { _ = try await counters["c\(number)"].send(Counter.Increment(by: 1)) }
                 try await until("others are counted") { try await model.read { try $0.sums().count } > 3 }
                 #expect(try await model.read { try $0.sums()["a"] } == 1)
+                try await until("the lag is measured") { await node.measurements()?.readers.first?.entries ?? 0 >= 2 }
+                try await until("it is a problem") { await node.concerns().first?.hasPrefix("read-model-stopped") == true }
 
                 #expect(try await all.skip("sums").map(\.revision) == [2])
                 try await until("what follows is counted") { try await model.read { try $0.sums()["a"] } == 4 }
                 #expect(try await all.standings().first?.stops == [])
                 #expect(log.lines.filter { $0.contains("cannot be applied") }.count == 1, "said once: \(log.lines)")
+                try await until("the problem ends") { await node.concerns().isEmpty }
 
                 isMended.withLock { $0 = true }
                 try await all.rebuild("sums")
@@ -206,6 +209,37 @@ import Testing
                 #expect(try await all.standings().first?.isRebuilding == false)
                 #expect(try await model.read { try $0.sums().values.reduce(0, +) } == 16)
             }
+        }
+    }
+
+    private struct OldLamp: Entity {
+        static let kind = "lamp"
+        static let commands: Commands<Self> = [:]
+        enum Event: Codable, Sendable { case lit }
+        mutating func apply(_ event: Event) {}
+    }
+
+    private struct Lamp: Entity {
+        static let kind = "lamp"
+        static let version: UInt32 = 2
+        static let commands: Commands<Self> = ["dim": Dim.self]
+        enum Event: Codable, Sendable { case lit, dimmed }
+        mutating func apply(_ event: Event) {}
+        struct Dim: Command { func decide(_: Lamp) -> Decision<Event, Done> { Decision(.dimmed) } }
+    }
+
+    @Test func `an event of a newer version is no error, and waits for the newer program`() async throws {
+        try await folder.withNode { node, _ in
+            let receipt = try await node.entities(Lamp.self, shards: 1)["a"].send(Lamp.Dim())
+            let (log, lamps) = (Log(), Projection("lamps") { _ in })
+            let old = try ReadModel(lamps.following(OldLamp.self) { _, _ in }, in: models, of: node, logger: log.logger)
+            try await running(old) {
+                try await until("it waits") { !log.lines.isEmpty && node.monitor.models.withLock { !$0.isEmpty } }
+                #expect(log.lines == ["the read model waits at an event of a newer version until this program is upgraded"])
+                #expect(node.monitor.models.withLock { $0.values.compactMap(\.error) }.isEmpty)
+            }
+            let new = try ReadModel(lamps.following(Lamp.self) { _, _ in }, in: models, of: node)
+            try await running(new) { try await new.wait(for: receipt) }
         }
     }
 

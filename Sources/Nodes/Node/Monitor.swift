@@ -130,7 +130,7 @@ final class Monitor: Sendable {
             readers += consumers ?? last.filter(\.isConsumer)
         }
         var measured: [ReaderLag] = []
-        for (kind, readers) in Dictionary(grouping: readers, by: \.kind) {
+        for (kind, readers) in Dictionary(grouping: readers, by: \.kind) where !Task.isCancelled {
             do {
                 let questions = try await KindQuestions(kind) { await node.untraced($0, timeout: .seconds(2)) }
                 let end = try await questions.feed(.now, limit: 0, isFresh: true).position

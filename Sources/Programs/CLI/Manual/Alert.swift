@@ -26,7 +26,7 @@ struct Alert {
                     + "contain `holdfast`."),
             Alert(
                 name: "HoldfastRequestsFailing", severity: "critical", delay: "5m",
-                expression: #"sum by (\#(cluster)) (rate(holdfast_requests_failed_total{outcome!="invalid"}[1m])) > 0"#,
+                expression: #"sum by (\#(cluster)) (rate(holdfast_requests_failed_total{outcome!="invalid"}[2m])) > 0"#,
                 summary: "requests keep failing",
                 advice: "Run `holdfast cluster status`. If it shows no problem, look for overload in the metrics."),
             Alert(

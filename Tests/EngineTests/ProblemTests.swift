@@ -1,0 +1,79 @@
+import HoldfastJSON
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+@Suite struct ProblemTests {
+    private var list = ProblemList()
+
+    private func away(_ message: String, node: UInt32 = 3, since: Int64? = nil) -> Problem {
+        Problem(.nodeUnreachable, nodes: [NodeID(node)], since: since.map { WallTime(milliseconds: $0) }, message)
+    }
+
+    /// On node 1, with node 2 as the coordinator.
+    private mutating func shown(_ found: [Problem], at second: Int64) -> [Problem] {
+        list.update(
+            found, on: NodeID(1), coordinator: NodeID(2), now: Instant.zero + .seconds(second),
+            wall: WallTime(milliseconds: second * 1_000))
+        return list.all
+    }
+
+    @Test mutating func `a problem is shown once it has lasted, with the time at which it began`() {
+        let steps = [(0, true), (2, false), (3, true), (5, true), (6, true), (7, false)] as [(Int64, Bool)]
+        var lists: [[Problem]] = []
+        for (second, isAway) in steps { lists.append(shown(isAway ? [away("gone")] : [], at: second)) }
+        #expect(lists == [[], [], [], [], [away("gone", since: 3_000)], []])
+    }
+
+    @Test mutating func `reports merge into the coordinator's words and the earliest time, and expire`() throws {
+        _ = shown([away("mine")], at: 0)
+        list.heard(try JSON.encode([away("theirs", since: 2_000)]), from: NodeID(2), now: Instant.zero + .seconds(5))
+        list.heard(Array("no JSON".utf8), from: NodeID(4), now: Instant.zero + .seconds(5))
+        let (merged, expired) = (shown([away("mine")], at: 6), shown([], at: 11))
+        #expect(merged == [away("theirs", since: 0)] && expired.isEmpty)
+    }
+
+    @Test mutating func `a flood of one type hides neither other types nor those of a newer program`() throws {
+        var newer = away("new")
+        newer.name = "from-the-future"
+        list.heard(try JSON.encode([newer] + (1...99).map { away("gone", node: $0) }), from: NodeID(2), now: .zero)
+        let names = shown([Problem(.diskFull, nodes: [NodeID(1)], "full")], at: 0).map(\.name)
+        #expect(names == ["disk-full"] + Array(repeating: "node-unreachable", count: 20) + ["from-the-future"])
+    }
+
+    private func problems(_ node: LoneNode) throws -> [String] {
+        node.turn { $0.findProblems(adding: []) }
+        let map: ClusterMap = try node.document(node.ask(.cluster(.shardMap)))
+        let status: ClusterStatus = try node.document(node.ask(.cluster(.status)))
+        #expect(map.problems == status.problems)
+        return try #require(map.problems).map { "\($0.name): \($0.message)" }
+    }
+
+    @Test func `a node reports its full disk and its entities in quarantine`() throws {
+        let node = try LoneNode()
+        #expect(try problems(node).isEmpty)
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        node.turn { $0.diskReported(isFull: true) }
+        node.turn { $0.noteQuarantine(of: Array("alice".utf8), "unreadable", replica) }
+        #expect(
+            try problems(node) == [
+                "disk-full: the disk of node 1 is full, so it takes no new commands",
+                "quarantine: counter/0 on node 1 has “alice” in quarantine",
+            ])
+        #expect(node.engine.obstacles == ["disk-full: a disk has less free space than its reserve (node 1)"])
+    }
+
+    @Test func `a shard that the program cannot serve is reported`() throws {
+        let node = try LoneNode()
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        node.turn { _ = $0.propose(replica.shard!.versionRecord(2, wall: .zero, at: node.now, salt: .random()), in: replica) }
+        try node.pass(.seconds(10), step: .milliseconds(250)) { try !problems(node).isEmpty }
+        #expect(
+            try problems(node) == [
+                "kind-unserved: counter/0 on node 1 needs version 2, and the node's program has other code"
+            ])
+    }
+}
