@@ -247,7 +247,8 @@ import Testing
 
     @Test func `a coordinator of an older program leaves out what it does not know`() throws {
         let findings = try cluster {
-            ($0.format, $0.problems) = (nil, nil)
+            $0.format = nil
+            $0.problems = nil
             for member in $0.members.indices {
                 ($0.members[member].clockAhead, $0.members[member].isDiskImpaired, $0.members[member].format) = (
                     nil, nil, nil

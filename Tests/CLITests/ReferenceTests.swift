@@ -13,9 +13,9 @@ import Transcripts
     func `a page of the reference says what its list says`(page: ReferencePage) throws {
         let text = try Program.$current.withValue(Binary.program) { try page.text() }
         let difference =
- page == .alertRules
- ? Transcripts(in: "../../deploy/monitoring", ending: ".yml").difference(text, "alerts")
- : Transcripts(in: "../../docs/reference", ending: ".md").difference(text, page.rawValue)
+            page == .alertRules
+            ? Transcripts(in: "../../deploy/monitoring", ending: ".yml").difference(text, "alerts")
+            : Transcripts(in: "../../docs/reference", ending: ".md").difference(text, page.rawValue)
         #expect(difference == nil, "\(difference ?? "")")
     }
 

@@ -69,7 +69,9 @@ import Testing
     @Test func `a shard that the program cannot serve is reported`() throws {
         let node = try LoneNode()
         let replica = try #require(node.engine.replica(GroupID(1)))
-        node.turn { _ = $0.propose(replica.shard!.versionRecord(2, wall: .zero, at: node.now, salt: .random()), in: replica) }
+        node.turn {
+            _ = $0.propose(replica.shard!.versionRecord(2, wall: .zero, at: node.now, salt: .random()), in: replica)
+        }
         try node.pass(.seconds(10), step: .milliseconds(250)) { try !problems(node).isEmpty }
         #expect(
             try problems(node) == [

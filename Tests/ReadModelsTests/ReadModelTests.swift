@@ -195,7 +195,9 @@ import Testing
                 try await until("others are counted") { try await model.read { try $0.sums().count } > 3 }
                 #expect(try await model.read { try $0.sums()["a"] } == 1)
                 try await until("the lag is measured") { await node.measurements()?.readers.first?.entries ?? 0 >= 2 }
-                try await until("it is a problem") { await node.concerns().first?.hasPrefix("read-model-stopped") == true }
+                try await until("it is a problem") {
+                    await node.concerns().first?.hasPrefix("read-model-stopped") == true
+                }
 
                 #expect(try await all.skip("sums").map(\.revision) == [2])
                 try await until("what follows is counted") { try await model.read { try $0.sums()["a"] } == 4 }
@@ -235,7 +237,8 @@ import Testing
             let old = try ReadModel(lamps.following(OldLamp.self) { _, _ in }, in: models, of: node, logger: log.logger)
             try await running(old) {
                 try await until("it waits") { !log.lines.isEmpty && node.monitor.models.withLock { !$0.isEmpty } }
-                #expect(log.lines == ["the read model waits at an event of a newer version until this program is upgraded"])
+                #expect(
+                    log.lines == ["the read model waits at an event of a newer version until this program is upgraded"])
                 #expect(node.monitor.models.withLock { $0.values.compactMap(\.error) }.isEmpty)
             }
             let new = try ReadModel(lamps.following(Lamp.self) { _, _ in }, in: models, of: node)

@@ -123,7 +123,8 @@ extension Engine {
         for replica in replicas where replica.servingTerm != nil && replica.isShard {
             func add(_ type: ProblemType, target: String = "", _ message: String) {
                 let subject = target.isEmpty ? replica.kind : "\(replica.kind)/\(target)"
-                found.append(Problem(type, nodes: [node], subject: subject, "\(replica.name) on node \(node) \(message)"))
+                found.append(
+                    Problem(type, nodes: [node], subject: subject, "\(replica.name) on node \(node) \(message)"))
             }
             if !mayServe(replica) {
                 let own = replica.isAbsent ? "lacks the kind" : "has other code"

@@ -86,7 +86,9 @@ extension ClusterStatus {
         let reachable = reachable
         var versions: [String: [NodeID: UInt32]] = [:]
         for program in programs ?? [] where reachable.contains(program.node) {
-            for kind in program.kinds where !StableName.isReserved(kind.kind) { versions[kind.kind, default: [:]][program.node] = kind.version }
+            for kind in program.kinds where !StableName.isReserved(kind.kind) {
+                versions[kind.kind, default: [:]][program.node] = kind.version
+            }
         }
         for (kind, running) in versions.sorted(by: { $0.key < $1.key }) {
             let newest = running.values.max() ?? 0

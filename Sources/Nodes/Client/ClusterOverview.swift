@@ -77,7 +77,8 @@ public struct ClusterOverview: Encodable, Sendable {
                 $0, isReachable: $0.status != .removed && !silent.contains($0.id), owned: 0, replicas: 0)
         }
         self.init(
-            ClusterStatus(cluster: map.cluster, coordinator: map.node, members: members, shards: [], problems: problems))
+            ClusterStatus(cluster: map.cluster, coordinator: map.node, members: members, shards: [], problems: problems)
+        )
         (coordinator, settled) = (0, false)
     }
 

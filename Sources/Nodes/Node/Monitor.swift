@@ -121,7 +121,8 @@ final class Monitor: Sendable {
             ReaderLag(isConsumer: false, name: $0.key.name, kind: $0.key.kind, position: $0.value.position)
         }
         let hasConsumers = try? await node.onLoop { core in
-            core.engine.isCoordinator && core.engine.directory?.kinds.contains { $0.name == ConsumerRecord.kind } == true
+            core.engine.isCoordinator
+                && core.engine.directory?.kinds.contains { $0.name == ConsumerRecord.kind } == true
         }
         if hasConsumers == true {
             let consumers = try? await node.consumers(timeout: .seconds(2)).recorded().map {
@@ -161,7 +162,8 @@ package struct ReaderLag: Sendable {
     var error: String?
 
     fileprivate func measured(to end: FeedPosition, _ questions: KindQuestions) async throws -> ReaderLag {
-        var lag = ReaderLag(isConsumer: isConsumer, name: name, kind: kind, position: position, shards: questions.shards)
+        var lag = ReaderLag(
+            isConsumer: isConsumer, name: name, kind: kind, position: position, shards: questions.shards)
         let now = MonotonicClock().wall
         do throws(FeedError) {
             // The next event of each shard.

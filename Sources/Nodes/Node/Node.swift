@@ -251,7 +251,8 @@ extension Node {
     /// The cluster's problems, one line for each; `holdfast cluster status` has the details.
     public func concerns() async -> [String] {
         ((try? await onLoop { $0.engine.problems }) ?? []).map { problem in
-            (problem.type?.headline(nodes: problem.nodes) ?? problem.name) + (problem.since.map { " since \($0)" } ?? "")
+            (problem.type?.headline(nodes: problem.nodes) ?? problem.name)
+                + (problem.since.map { " since \($0)" } ?? "")
         }
     }
 
@@ -281,7 +282,7 @@ extension Node {
                 node: core.engine.node, engine: core.engine.health, transport: core.transport.statistics,
                 clients: core.transport.clientsConnected, journalLatency: core.journalLatency,
                 walBytes: health.walBytes, isWALHeld: health.isWALHeld, freeBytes: health.freeBytes,
- problems: core.engine.problems, readers: readers)
+                problems: core.engine.problems, readers: readers)
         }
     }
 

@@ -61,7 +61,10 @@ extension HTTPOperation {
 
 private let nodeID = JSONValue.integer(in: 0...Int64(UInt32.max))
 private let overviewSchema = JSONValue.record(
-    ["cluster": .text, "coordinator": .count, "settled": .flag, "members": .objects, "shards": .objects, "problems": .objects],
+    [
+        "cluster": .text, "coordinator": .count, "settled": .flag, "members": .objects, "shards": .objects,
+        "problems": .objects,
+    ],
     optional: ["heldTimers": .record(["count": .count, "since": .text])])
 
 extension ClusterOverview {

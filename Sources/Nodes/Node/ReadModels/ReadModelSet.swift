@@ -171,8 +171,8 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
     private func follow(_ store: Store, isEnding: Bool = false, in group: inout ThrowingTaskGroup<Void, any Error>) {
         for source in sources {
             let follower = RowFollower(source: source, store: store, cluster: cluster, logger: logger) { [self] in
- report($0, kind: source.kind, isRebuild: isEnding)
-}
+                report($0, kind: source.kind, isRebuild: isEnding)
+            }
             group.addTask { try await follower.run(isEnding: isEnding) }
         }
     }
