@@ -1,3 +1,4 @@
+import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -7,6 +8,18 @@ import Testing
 @testable import HoldfastEngine
 
 @Suite struct ProblemTests {
+    private struct Shop: Entity {
+        static let kind = "shop"
+        static let commands: Commands<Self> = ["sell": Sell.self]
+        enum Event: Codable, Sendable { case sold }
+        mutating func apply(_ event: Event) {}
+
+        struct Sell: Command {
+            func decide(_: Shop) -> Decision<Event, Done> { Decision(.sold).perform(Receipt()).perform(Receipt()) }
+        }
+        struct Receipt: Effect { static let name = "receipt" }
+    }
+
     private var list = ProblemList()
 
     private func away(_ message: String, node: UInt32 = 3, since: Int64? = nil) -> Problem {
@@ -64,6 +77,29 @@ import Testing
                 "quarantine: counter/0 on node 1 has “alice” in quarantine",
             ])
         #expect(node.engine.obstacles == ["disk-full: a disk has less free space than its reserve (node 1)"])
+    }
+
+    @Test func `effects that fill their bound, fail or are parked are reported`() throws {
+        var settings = EngineSettings()
+        settings.shard.workMax = 2
+        let node = try LoneNode(settings: settings, runtime: KindRuntime(Shop.self))
+        _ = node.ask(
+            .command(EntityCommand(kind: "shop", entity: [97], name: "sell", payload: Array("{}".utf8), request: nil)))
+        func end(attempt: Int, _ end: EffectEnd) throws {
+            try node.pass(.seconds(10)) { node.effects.count == attempt }
+            let run = node.effects[attempt - 1]
+            node.turn { $0.effectEnded(run.group, run.work, end) }
+        }
+        for attempt in 1...3 { try end(attempt: attempt, .failed("refused")) }
+        #expect(
+            try problems(node) == [
+                "backlog-full: shop/0 on node 1 has reached its bound of 2 effects for the handler “receipt”",
+                "work-failing: shop/0 on node 1 has failing effects for the handler “receipt”: refused",
+            ])
+        try end(attempt: 4, .givenUp("gone"))
+        try end(attempt: 5, .done)
+        #expect(try problems(node) == ["work-parked: shop/0 on node 1 has 1 parked effect"])
+        #expect(node.engine.health.backlogs[["shop", "effect", "receipt"]] == 0.5)
     }
 
     @Test func `a shard that the program cannot serve is reported`() throws {

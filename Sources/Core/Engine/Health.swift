@@ -74,6 +74,8 @@ public struct EngineHealth: Sendable {
     public var isDiskImpaired = false
     /// Open work of the shards led here, by kind and type; without kinds that never had any.
     public var work: [Work] = []
+    /// The share of its bound that the fullest shard led here uses, by kind, type and target of the work.
+    package var backlogs: [[String]: Double] = [:]
 
     public struct Work: Sendable {
         public var kind: String
@@ -111,6 +113,10 @@ extension Engine {
             health.ownerless += replica.callers.queue.count
             guard replica.raft.role == .leader else { continue }
             health.led += 1
+            for backlog in replica.shard?.backlogs(floor: formatFloor) ?? [] {
+                let key = [replica.kind, backlog.queue.type.rawValue, backlog.queue.target]
+                health.backlogs[key] = max(health.backlogs[key] ?? 0, Double(backlog.count) / Double(backlog.limit))
+            }
             for peer in replica.raft.progress {
                 let behind = UInt64(max(0, replica.raft.lastIndex - peer.matching))
                 let known = lag[peer.node] ?? (0, 0)

@@ -135,6 +135,15 @@ extension Engine {
             if !quarantined.isEmpty {
                 add(.quarantine, "has \(Problem.list(quarantined.sorted().map { "“\($0)”" })) in quarantine")
             }
+            for backlog in replica.shard!.backlogs(floor: formatFloor) {
+                let queue = backlog.queue
+                if backlog.count >= backlog.limit {
+                    add(.backlogFull, target: queue.target, "has reached its bound of \(backlog.limit) \(queue)")
+                }
+                if let failure = backlog.failure {
+                    add(.workFailing, target: queue.target, "has failing \(queue): \(failure)")
+                }
+            }
             for (type, summary) in replica.shard!.workSummaries() where summary.parked > 0 {
                 add(.workParked, "has \(summary.parked) parked \(type.rawValue)\(summary.parked == 1 ? "" : "s")")
             }

@@ -30,7 +30,7 @@ package struct Problem: Codable, Hashable, Sendable {
     /// Stays the same while the problem lasts, whichever node reports it.
     package var id: String {
         switch type {
-        case .noMajority, .noOwner, .clocksApart, .versionsDiffer, .formsDiffer: "\(name) \(subject)"
+        case .noMajority, .noOwner, .clocksApart, .versionsDiffer: "\(name) \(subject)"
         default: "\(name) \(subject) \(nodes)"
         }
     }

@@ -211,6 +211,13 @@ package struct Metric: Sendable {
             concern: "growing: a receiver or handler fails, or timers are suspended"
         ) { .fraction(Double($0.longest.milliseconds) / 1_000) },
         Metric(
+            "holdfast_backlog_ratio", .gauge, ["kind", "type", "target"],
+            "Share of its bound that the fullest shard owned here uses, for each receiver, handler, and for timers."
+        ) { scrape in
+            scrape.node?.engine.backlogs.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+                .map { Sample($0.key, .fraction($0.value)) }
+        },
+        Metric(
             "holdfast_peers_connected", .gauge, "Other nodes connected."
         ) { $0.node?.engine.peersConnected },
         Metric(
