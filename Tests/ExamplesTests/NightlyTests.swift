@@ -28,14 +28,11 @@ struct Nightly: Entity {
         func decide(_: Nightly) -> Decision<Event, Done> { Decision(.stopped).cancel("run") }
     }
 
-    struct Run: Command {
-        func decide(_: Nightly, in context: Context) throws(NotForCallers) -> Decision<Event, Done> {
-            guard context.isOwn else { throw NotForCallers() }
-            return Decision(.ran).perform(CloseBooks(night: context.now))
+    struct Run: OwnCommand {
+        func decide(_: Nightly, in context: Context) -> Decision<Event, Done> {
+            Decision(.ran).perform(CloseBooks(night: context.now))
         }
     }
-
-    struct NotForCallers: Error, Codable, Hashable {}
 
     /// Done by the handler that the program registers for it.
     struct CloseBooks: Effect {
@@ -100,7 +97,7 @@ struct Nightly: Entity {
         #expect(try await timers() == ["0 4 * * *"])
         _ = try await main.send(Nightly.Stop())
         #expect(try await timers() == [])
-        await #expect(throws: CommandError<Nightly.NotForCallers>.self) { try await main.send(Nightly.Run()) }
+        await #expect(throws: CommandError<Never>.self) { try await main.send(Nightly.Run()) }
         await node.stop()
     }
 }

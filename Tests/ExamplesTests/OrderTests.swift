@@ -34,6 +34,6 @@ import Testing
 
     @Test func `nobody else can have it expire`() throws {
         try place()
-        #expect(throws: Order.Denial.notForCallers) { try order.send(Order.Expire()) }
+        #expect(throws: EntityFlaw.self) { try order.send(Order.Expire()) }
     }
 }

@@ -23,7 +23,7 @@ struct Address: Entity {
 
     struct Taken: Error, Codable, Hashable {}
 
-    struct Claim: Command {
+    struct Claim: InternalCommand {
         var user: String
         func decide(_ address: Address) throws(Taken) -> Decision<Event, Done> {
             guard address.owner ?? user == user else { throw Taken() }
@@ -31,7 +31,7 @@ struct Address: Entity {
         }
     }
 
-    struct Release: Command {
+    struct Release: InternalCommand {
         var user: String
         func decide(_ address: Address) -> Decision<Event, Done> {
             address.owner == user ? Decision(.released) : .reply(Done())
@@ -59,7 +59,7 @@ struct User: Entity {
         }
     }
 
-    enum Denial: Error, Codable, Hashable { case busy, notForCallers }
+    enum Denial: Error, Codable, Hashable { case busy }
 
     struct ChangeEmail: Command {
         var address: String
@@ -73,21 +73,19 @@ struct User: Entity {
     }
 
     /// The address is this user's; the one before is free again.
-    struct Confirmed: Command {
+    struct Confirmed: OwnCommand {
         var address: String
-        func decide(_ user: User, in context: Context) throws(Denial) -> Decision<Event, Done> {
-            guard context.isOwn else { throw .notForCallers }
+        func decide(_ user: User, in context: Context) -> Decision<Event, Done> {
             let decision = Decision(Event.confirmed(address))
             guard let old = user.email?.lowercased(), old != address.lowercased() else { return decision }
             return decision.tell(Address.self, old, Address.Release(user: context.id))
         }
     }
 
-    struct Rejected: Command {
+    struct Rejected: OwnCommand {
         var address: String
-        func decide(_ user: User, in context: Context) throws(Denial) -> Decision<Event, Done> {
-            guard context.isOwn else { throw .notForCallers }
-            return Decision(.rejected(address))
+        func decide(_ user: User) -> Decision<Event, Done> {
+            Decision(.rejected(address))
         }
     }
 }
@@ -114,7 +112,7 @@ struct Trip: Entity {
         }
     }
 
-    enum Denial: Error, Codable, Hashable { case begunAlready, notForCallers }
+    enum Denial: Error, Codable, Hashable { case begunAlready }
 
     struct Book: Command {
         func decide(_ trip: Trip) throws(Denial) -> Decision<Event, Done> {
@@ -123,20 +121,18 @@ struct Trip: Entity {
         }
     }
 
-    struct Got: Command {
+    struct Got: OwnCommand {
         var step: String
-        func decide(_ trip: Trip, in context: Context) throws(Denial) -> Decision<Event, Done> {
-            guard context.isOwn else { throw .notForCallers }
+        func decide(_ trip: Trip) -> Decision<Event, Done> {
             let next = Trip.steps.dropFirst(trip.got.count + 1).first
             return next.map { Decision(.got(step)).asking(for: $0) } ?? Decision(.got(step))
         }
     }
 
-    struct Missed: Command {
+    struct Missed: OwnCommand {
         var step: String
-        func decide(_ trip: Trip, in context: Context) throws(Denial) -> Decision<Event, Done> {
-            guard context.isOwn else { throw .notForCallers }
-            return trip.got.reduce(Decision(.missed(step))) { $0.tell(Offer.self, $1, Offer.GiveBack()) }
+        func decide(_ trip: Trip) -> Decision<Event, Done> {
+            trip.got.reduce(Decision(.missed(step))) { $0.tell(Offer.self, $1, Offer.GiveBack()) }
         }
     }
 }

@@ -38,6 +38,14 @@ public macro Entity(_ kind: String, version: UInt32 = 1) =
 @attached(peer)
 public macro Command(_ names: String...) = #externalMacro(module: "HoldfastMacroPlugin", type: "MessageMacro")
 
+/// As `@Command`, for a command that only entities can send; see the protocol `InternalCommand`.
+@attached(peer)
+public macro InternalCommand(_ names: String...) = #externalMacro(module: "HoldfastMacroPlugin", type: "MessageMacro")
+
+/// As `@Command`, for a command that only the entity itself can send; see the protocol `OwnCommand`.
+@attached(peer)
+public macro OwnCommand(_ names: String...) = #externalMacro(module: "HoldfastMacroPlugin", type: "MessageMacro")
+
 /// Makes a query of a method or property, which must depend on the state alone.
 /// - Parameter names: the stable name if it is not the method's, and further names that are accepted.
 @attached(peer)

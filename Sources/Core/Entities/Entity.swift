@@ -103,6 +103,29 @@ extension Command {
     }
 }
 
+/// A command that only entities can send: any other by `tell`, or the entity itself.
+///
+/// Clients get `unknownCommand`, and neither the OpenAPI document nor the typed clients list it. `Context.caller` names
+/// the sender's kind.
+public protocol InternalCommand<Target>: Command {}
+
+/// A command that only the entity itself can send: by a timer, or as the follow-up of a message or effect.
+public protocol OwnCommand<Target>: InternalCommand {}
+
+extension Command {
+    /// Why the sender may not send this command; nil if it may. A sender that is neither the entity nor another one is
+    /// a client.
+    package static func denial(named name: String, isOwn: Bool, isMessage: Bool) -> Failure? {
+        let needsOwn = self is any OwnCommand.Type
+        guard self is any InternalCommand.Type, !isOwn, needsOwn || !isMessage else { return nil }
+        let senders = needsOwn ? "the entity itself, by a timer or as a follow-up" : "entities"
+        // A shard retries a message that is an unknown command, as a newer version may know it.
+        return Failure(
+            isMessage ? .malformed : .unknownCommand,
+            "\(Target.kind) takes \"\(name)\" only from \(senders); nothing happened")
+    }
+}
+
 /// A question to an entity, which changes nothing.
 public protocol Query<Target>: Codable, Sendable {
     /// The entity that it is for.

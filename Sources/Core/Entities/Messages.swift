@@ -14,6 +14,11 @@ public struct Commands<Target: Entity>: Sendable, ExpressibleByDictionaryLiteral
         checkListed(elements.map(\.0), of: Target.self)
     }
 
+    /// Those that clients may send.
+    package var offered: [(name: String, type: any Command<Target>.Type)] {
+        listed.filter { !($0.type is any InternalCommand.Type) }
+    }
+
     /// The stable name of a command type, the first if it has several; nil if it is not listed.
     public func name(of type: any Command<Target>.Type) -> String? {
         for entry in listed where entry.type == type { return entry.name }

@@ -21,21 +21,19 @@ extension BankAccount {
     }
 
     /// The other account has the money.
-    struct Arrived: Command {
+    struct Arrived: OwnCommand {
         var cents: Int64
 
-        func decide(_ account: BankAccount, in context: Context) throws(Denial) -> Decision<Event, Done> {
-            guard context.isOwn else { throw .notForCallers }
-            return Decision(.arrived(cents: cents))
+        func decide(_ account: BankAccount) -> Decision<Event, Done> {
+            Decision(.arrived(cents: cents))
         }
     }
 
     /// The other account has refused it.
-    struct Returned: Command {
+    struct Returned: OwnCommand {
         var cents: Int64
 
-        func decide(_ account: BankAccount, in context: Context) throws(Denial) -> Decision<Event, Done> {
-            guard context.isOwn else { throw .notForCallers }
+        func decide(_ account: BankAccount) throws(Denial) -> Decision<Event, Done> {
             _ = try account.balance(with: cents)
             return Decision(.returned(cents: cents))
         }

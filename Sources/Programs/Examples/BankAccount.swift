@@ -81,7 +81,6 @@ extension BankAccount {
         case closed
         case notEmpty
         case notAnotherAccount
-        case notForCallers
 
         var description: String {
             switch self {
@@ -91,7 +90,6 @@ extension BankAccount {
             case .closed: "the account is closed"
             case .notEmpty: "the account still has money, or a transfer that is not finished"
             case .notAnotherAccount: "a transfer goes to another account, whose name has 1 to 512 bytes"
-            case .notForCallers: "only the account itself does this"
             }
         }
     }

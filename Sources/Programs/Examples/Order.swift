@@ -67,9 +67,8 @@ extension Order {
     }
 
     /// Sent by the timer when the time to pay is over.
-    struct Expire: Command {
-        func decide(_ order: Order, in context: Context) throws(Denial) -> Decision<Event, Done> {
-            guard context.isOwn else { throw .notForCallers }
+    struct Expire: OwnCommand {
+        func decide(_ order: Order) throws(Denial) -> Decision<Event, Done> {
             guard order.status == .placed else { throw .notPayable(order.status) }
             return Decision(.expired)
         }
@@ -87,7 +86,6 @@ extension Order {
         case malformed
         case notPayable(Status?)
         case notTheTotal(Int64)
-        case notForCallers
 
         var description: String {
             switch self {
@@ -96,7 +94,6 @@ extension Order {
                 "an order has items, each with a quantity of one or more and a price in cents, and a time to pay"
             case .notPayable(let status): "the order is \(status?.rawValue ?? "not placed")"
             case .notTheTotal(let total): "the total is \(total) cents"
-            case .notForCallers: "only the order itself does this"
             }
         }
     }

@@ -68,7 +68,7 @@ extension EntityMacro: MemberMacro {
             "\(access)struct Calls: EntityCalls {", "private let target: EntityReference<\(type.name.text)>",
             "\(access)init(_ entity: EntityReference<\(type.name.text)>) { target = entity }",
         ]
-        for message in messages {
+        for message in messages where message.isOffered {
             lines.append(
                 "\(access)var \(message.function.asName): \(message.typeName).Call { \(message.typeName).Call(entity: target) }"
             )

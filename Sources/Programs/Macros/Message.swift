@@ -11,6 +11,8 @@ struct Message {
     }
 
     let role: Role
+    /// The message type's protocol, which has the name of the attribute.
+    private let conformance: String
     /// All names that it accepts; it is sent under the first.
     let names: [String]
     /// Its method or property.
@@ -29,13 +31,19 @@ struct Message {
 
     /// The message type.
     var typeName: String { function.capitalized }
+    /// Whether clients may send it.
+    var isOffered: Bool { role == .query || conformance == "Command" }
 
     /// Nil for declarations that are neither a command nor a query.
     init?(_ declaration: DeclSyntax, of type: StructDeclSyntax) throws {
-        guard let attributes = declaration.asProtocol((any WithAttributesSyntax).self)?.attributes,
-            let attribute = attributes.attribute("Command", "Query")
-        else { return nil }
-        let role = attribute.attributeName.text.hasSuffix("Command") ? Role.command : .query
+        let attributes = declaration.asProtocol((any WithAttributesSyntax).self)?.attributes
+        let marks = ["Command", "InternalCommand", "OwnCommand", "Query"].compactMap { attributes?.attribute($0) }
+        guard let attribute = marks.first else { return nil }
+        guard marks.count == 1 else {
+            throw CodeError("@\(attribute.name) and @\(marks[1].name) exclude each other: keep one")
+        }
+        conformance = attribute.name
+        let role = conformance == "Query" ? Role.query : .command
         self.role = role
         target = type.name.text
 
@@ -117,7 +125,7 @@ struct Message {
         let call = "entity.\(function.asName)" + (isMethod ? "(\(parameters.arguments.joined(separator: ", ")))" : "")
         var lines = [
             "/// `\(function)` as it is sent.",
-            "\(access)struct \(typeName): \(isCommand ? "Command" : "Query"), DirectJSON {",
+            "\(access)struct \(typeName): \(conformance), DirectJSON {",
         ]
         for member in parameters.members { lines.append("\(access)var \(member.key.asName): \(member.type ?? "")") }
         lines.append("\(access)init(\(parameters.written.joined(separator: ", "))) {")
@@ -133,7 +141,8 @@ struct Message {
         }
         lines.append(DirectCoding(members: parameters.members, access: access).code)
         if parameters.members.contains(where: { $0.fallback != nil }) { lines += codable(access) }
-        return (lines + callable(access) + ["}"]).joined(separator: "\n")
+        if isOffered { lines += callable(access) }
+        return (lines + ["}"]).joined(separator: "\n")
     }
 
     /// Members with a default may be missing, which synthesized `Codable` does not support.

@@ -51,15 +51,15 @@ extension DeclGroupSyntax {
     }
 }
 
+extension AttributeSyntax {
+    /// The name without its module.
+    var name: String { attributeName.as(MemberTypeSyntax.self)?.name.text ?? attributeName.text }
+}
+
 extension AttributeListSyntax {
-    /// The attribute with one of the names, with or without its module.
-    func attribute(_ names: String...) -> AttributeSyntax? {
-        for element in self {
-            guard let attribute = element.as(AttributeSyntax.self) else { continue }
-            let name = attribute.attributeName.text
-            if names.contains(name.split(separator: ".").last.map(String.init) ?? name) { return attribute }
-        }
-        return nil
+    /// The attribute of that name, with or without its module.
+    func attribute(_ name: String) -> AttributeSyntax? {
+        compactMap { $0.as(AttributeSyntax.self) }.first { $0.name == name }
     }
 }
 

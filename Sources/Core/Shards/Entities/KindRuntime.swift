@@ -1,12 +1,13 @@
 public import HoldfastEntities
 import HoldfastJSON
+import HoldfastPrimitives
 
 /// A type-erased kind of entity: what a shard needs to decide, apply, query and store.
 public struct KindRuntime: Sendable {
     public let name: String
     /// The version of the program's code for the kind; recorded with each decision.
     public let version: UInt32
-    /// The stable names of its commands and queries, as listed.
+    /// The stable names of the commands and queries that clients may send, as listed.
     public let commands: [String]
     public let queries: [String]
     /// The type itself, for descriptions.
@@ -31,7 +32,7 @@ public struct KindRuntime: Sendable {
         self.name = name
         self.version = version
         isSteady = E.self == Counter.self
-        commands = E.commands.listed.map(\.name)
+        commands = E.commands.offered.map(\.name)
         queries = E.queries.listed.map(\.name)
         entity = E.self
         upcasts = E.upcasts
@@ -85,6 +86,21 @@ public struct KindRuntime: Sendable {
     /// Converts a state of an earlier version by the author's `upgrade`; nil to rebuild it from events.
     func value(upgrading state: [UInt8], from version: UInt32) throws(Unreadable) -> (any EntityValue)? {
         try upgradeState(state, version)
+    }
+}
+
+extension TypedKind {
+    /// Lets `decide` see only senders that the command allows; other commands pay nothing for the check.
+    ///
+    /// Clients can forge neither mark: `isOwn` never crosses the wire, and `Engine.admit` refuses a shard's session.
+    static func guarding(_ decide: @escaping Decide, of type: any Command<E>.Type, named name: String) -> Decide {
+        guard let ofClients = type.denial(named: name, isOwn: false, isMessage: false) else { return decide }
+        let ofMessages = type.denial(named: name, isOwn: false, isMessage: true)
+        return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
+            let isMessage = if case .session(let request) = context.request { request.isFromShard } else { false }
+            if !context.isOwn, let denial = isMessage ? ofMessages : ofClients { throw denial }
+            return try decide(payload, entity, context)
+        }
     }
 }
 

@@ -36,6 +36,7 @@ import Testing
         ("mutating func buy() -> Decision<Event, Done> { done }", "returns events"),
         ("func buy() throws -> Decision<Event, Done> { done }", "throws(Denial)"),
         ("func buy() -> Int { 1 }", "Decision<Event, …>"),
+        ("@OwnCommand func buy() -> Decision<Event, Done> { done }", "keep one"),
         ("func buy(note: String? = \"x\") -> Decision<Event, Done> { done }", "nil from its default"),
         ("func buy(counts: Int...) -> Decision<Event, Done> { done }", "is a value"),
     ])
