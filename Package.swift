@@ -243,7 +243,8 @@ let package = Package(
         .testTarget(name: "SimulatorTests", dependencies: ["HoldfastSimulator"]),
         .testTarget(name: "CrashTestingTests", dependencies: ["HoldfastCrashTesting"]),
         .testTarget(name: "HoldfastTestingTests", dependencies: ["HoldfastTesting", "Holdfast"]),
-        .testTarget(name: "MacrosTests", dependencies: ["HoldfastMacros", "HoldfastTesting"]),
+        .target(name: "Venue", dependencies: ["HoldfastMacros"], path: "Tests/Support/Venue"),
+        .testTarget(name: "MacrosTests", dependencies: ["HoldfastMacros", "HoldfastTesting", "Venue"]),
         .testTarget(
             name: "StarterTests", dependencies: ["Holdfast", "HoldfastTesting"],
             path: "Sources/Programs/Starter/Package",

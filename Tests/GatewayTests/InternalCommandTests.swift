@@ -51,7 +51,9 @@ import Testing
 
             let cluster = try await Cluster.connect(to: [node.address])
             for access in [node, cluster] as [any ClusterAccess] {
-                for (request, code) in [(RequestID.key([0x6B]), Failure.Code.unknownCommand), (Self.ofShard, .malformed)] {
+                for (request, code) in [
+                    (RequestID.key([0x6B]), Failure.Code.unknownCommand), (Self.ofShard, .malformed),
+                ] {
                     let disguised = EntityCommand(
                         kind: "door", entity: Array("inner".utf8), name: "unbolt", payload: [], request: request,
                         caller: "door/")

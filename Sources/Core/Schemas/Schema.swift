@@ -28,7 +28,7 @@ public struct EntitySchema: Sendable {
         state = Schema.of(E.self)
         event = Schema.of(E.Event.self)
         (commands, queries) = ([], [])
-        for listed in E.commands.listed { commands.append(Self.command(listed.type, of: E.self, named: listed.name)) }
+        for listed in E.commands.offered { commands.append(Self.command(listed.type, of: E.self, named: listed.name)) }
         for listed in E.queries.listed { queries.append(Self.query(listed.type, of: E.self, named: listed.name)) }
     }
 

@@ -158,7 +158,8 @@ final class TypedKind<E: Entity>: Sendable {
         var decisions: [Decide] = []
         for listed in E.commands.listed {
             commands[listed.name] = decisions.count
-            decisions.append(Self.decide(listed.type, named: listed.name))
+            let decide = Self.decide(listed.type, named: listed.name)
+            decisions.append(Self.guarding(decide, of: listed.type, named: listed.name))
         }
         var queries: [String: Answer] = [:]
         for listed in E.queries.listed { queries[listed.name] = Self.answer(listed.type, named: listed.name) }
@@ -168,7 +169,7 @@ final class TypedKind<E: Entity>: Sendable {
     }
 
     func unknownCommand(_ name: String) -> Failure {
-        let known = E.commands.listed.map(\.name).joined(separator: ", ")
+        let known = E.commands.offered.map(\.name).joined(separator: ", ")
         return Failure(
             .unknownCommand, "\(E.kind) has no command \"\(name)\"; it has: \(known.isEmpty ? "none" : known)")
     }
