@@ -99,7 +99,8 @@ let package = Package(
         .module(
             "Nodes/Node",
             core(
-                "HoldfastJournal", "HoldfastTransport", "HoldfastClient", "CHoldfastFork", .nioCore, .nioPosix,
+                "HoldfastJournal", "HoldfastTransport", "HoldfastClient", "HoldfastSchemas", "CHoldfastFork", .nioCore,
+                .nioPosix,
                 .logging, .serviceLifecycle, .tracing)),
         .module(
             "Nodes/Gateway",
@@ -240,6 +241,7 @@ let package = Package(
         .executableTarget(
             name: "Bank", dependencies: ["HoldfastCommands", "HoldfastReadModels", "HoldfastWebhooks"],
             path: "Tests/Support/Bank/After"),
+        .executableTarget(name: "Baskets", dependencies: ["HoldfastCommands"], path: "Tests/Support/Baskets"),
         .testTarget(name: "SimulatorTests", dependencies: ["HoldfastSimulator"]),
         .testTarget(name: "CrashTestingTests", dependencies: ["HoldfastCrashTesting"]),
         .testTarget(name: "HoldfastTestingTests", dependencies: ["HoldfastTesting", "Holdfast"]),
@@ -258,7 +260,9 @@ let package = Package(
         .testTarget(name: "CLITests", dependencies: ["HoldfastBinary", "Transcripts"]),
         .testTarget(
             name: "EndToEndTests",
-            dependencies: ["HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "FragileNode", "Transcripts"],
+            dependencies: [
+                "HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "Baskets", "FragileNode", "Transcripts",
+            ],
             path: "Tests/EndToEnd", exclude: ["Golden", "Transcripts"]),
     ]
 )

@@ -95,10 +95,10 @@ import Testing
         #expect(result.code == 0, "\(result.output)")
     }
 
-    @Test func `types that mean the same have one name, and what may have any form is open`() throws {
+    @Test func `types that mean the same have one name, and a later version keeps the types of its events`() throws {
         let source = client.source(in: .typescript)
         #expect(source.components(separatedBy: "interface NonePart ").count == 2)
-        #expect(source.contains("export type RequestEvent = Change<string | undefined, unknown>;"))
+        #expect(source.contains(#"Change<"done","#), "\(source)")
         #expect(
             source
                 == TypedClient(program: "no \"program\"\n", kinds: [None.self, Request.self]).source(in: .typescript))

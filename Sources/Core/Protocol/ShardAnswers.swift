@@ -64,6 +64,8 @@ public struct RunningKinds: Codable, Hashable, Sendable {
     public struct Version: Codable, Hashable, Sendable {
         public var kind: String
         public var version: UInt32
+        /// How the program differs from the one that serves under the same version.
+        package var problem: String?
 
         package init(kind: String, version: UInt32) {
             self.kind = kind

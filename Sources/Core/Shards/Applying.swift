@@ -79,7 +79,11 @@ extension ShardMachine {
         if record.entity.isEmpty {
             follow(record.details, record.recordedAt)
             try perform(record.details, of: [], at: record.recordedAt)
-            if record.details?.actions.isEmpty ?? false { comparisonPoint = entry.index }
+            if forms.follow(metadata: record.details?.metadata ?? []) {
+                compareCode()
+            } else if record.details?.actions.isEmpty ?? false {
+                comparisonPoint = entry.index
+            }
             return nil
         }
         let outcome = try RecordedOutcome.decoded(from: record)
@@ -123,6 +127,7 @@ extension ShardMachine {
         guard newer > version else { return }
         version = newer
         quarantines = []
+        compareCode()
     }
 
     /// Every entry with an age advances the shard's age. So request ids expire even if the entries that expire them

@@ -108,7 +108,7 @@ extension ShardMachine {
     func row(of position: Int, _ content: EntityRow.Content) -> EntityRow {
         let slot = entities.slots[position]
         return EntityRow(
-            entity: slot.id, content: content, version: clock.age == nil || slot.isUnversioned ? nil : runtime.version)
+            entity: slot.id, content: content, version: clock.age == nil || slot.isUnversioned ? nil : stateMark)
     }
 
     /// Up to `limit` loads of states that `changedEntities` lacks.

@@ -48,6 +48,11 @@ public struct ShardMachine: Sendable {
     var clock: ShardClock
     /// The newest code version that has decided here; older code must not decide after it.
     public internal(set) var version: UInt32
+    package internal(set) var forms: ShardForms
+    /// Whether this program has the serving version and form.
+    package internal(set) var runsServingCode = false
+    /// What this program writes as the version of its states; see `ShardForms`.
+    package internal(set) var stateMark: UInt32 = 0
     /// Entities whose replicas have different states after the same events and the same code version.
     public internal(set) var quarantines: Set<String>
     /// The newest empty entry: every replica takes a checkpoint there, so that their states can be compared.
@@ -104,11 +109,14 @@ public struct ShardMachine: Sendable {
         quarantines = meta.quarantines
         graveyard = meta.graveyard
         clock = ShardClock(age: meta.age, now: meta.now)
+        forms = meta.forms
+        compareCode()
     }
 
     /// The program now runs a kind that it lacked before. Entities are read when they are needed.
     public mutating func begin(_ runtime: KindRuntime) {
         if self.runtime.isAbsent { self.runtime = runtime }
+        compareCode()
     }
 
     /// The number of proposed records that are not committed.
@@ -207,14 +215,16 @@ extension ShardMachine {
     }
 
     mutating func record(
-        wall: WallTime, at instant: Instant, salt: UniqueID, actions: [UInt8] = [], version: UInt32? = nil
+        wall: WallTime, at instant: Instant, salt: UniqueID, metadata: [UInt8] = [], actions: [UInt8] = [],
+        version: UInt32? = nil
     ) -> [UInt8] {
         clock.read(at: instant, wall: wall)
         return EntryRecord(
             entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: nil, fingerprint: 0, reply: [],
             recordedAt: clock.time,
             details: EntryRecord.Details(
-                age: clock.reading, version: version ?? runtime.version, salt: salt, actions: actions)
+                age: clock.reading, version: version ?? runtime.version, salt: salt, metadata: metadata,
+                actions: actions)
         ).encoded()
     }
 }

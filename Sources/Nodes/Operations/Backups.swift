@@ -39,7 +39,8 @@ public enum Backups {
     /// The same into a folder that the caller manages.
     /// - Parameter released: called once the shards accept commands again.
     package static func copy(
-        _ cluster: Cluster, into folder: String, within limit: Duration, released: () -> Void = {},
+        _ cluster: Cluster, into folder: String, within limit: Duration, withStates: Bool = false,
+        released: () -> Void = {},
         copying: @escaping OperationProgress, verifying: @escaping OperationProgress = { _, _ in }
     ) async throws -> BackupManifest {
         let cut = try await ConsistentCut.take(of: cluster, within: limit)
@@ -48,6 +49,7 @@ public enum Backups {
         let file = try JournalFile.openRecovered(directory: folder)
         do {
             var copy = ClusterCopy(of: cluster, at: cut, progress: copying)
+            copy.copiesStates = withStates
             try await copy.write(to: file)
             try file.close()
         } catch {

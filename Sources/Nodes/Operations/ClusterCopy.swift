@@ -136,6 +136,8 @@ struct ClusterCopy {
     let cluster: Cluster
     let cut: ConsistentCut
     let progress: OperationProgress
+    /// Also copies each shard's checkpoint, unless it is newer than the cut.
+    var copiesStates = false
     private(set) var entries = 0
     /// The cluster has had writes since the cut.
     private var isThrottled = false
@@ -176,6 +178,7 @@ struct ClusterCopy {
         var id: ShardID?
         var end: LogIndex
         var expectedChecksum: UInt64?
+        var isTrimmed = false
         var next = LogIndex(1)
         var checksum: UInt64 = 0
         var batch = WriteBatch()
@@ -187,6 +190,10 @@ struct ClusterCopy {
             group: log.group, kind: log.id?.kind ?? "", number: log.id?.number ?? 0,
             configuration: Configuration(voters: nodes.sorted()))
         log.batch.createGroup(descriptor)
+        var states: (point: SnapshotPoint, state: ShardCheckpoint)?
+        for node in nodes where copiesStates && log.id != nil && states == nil {
+            states = try? await checkpoint(of: log.group, on: node, through: log.end)
+        }
         var failures: [String] = []
         for node in nodes {
             do {
@@ -201,6 +208,7 @@ struct ClusterCopy {
                     "\(log.name) on node \(node) differs from its owner's copy at entry \(log.end). Nothing was made. "
                         + "`holdfast journal verify --connect` finds the first difference.")
             }
+            if let states, !log.isTrimmed { log.batch.checkpoint(log.group, at: states.point, states.state) }
             return try file.write(log.batch)
         }
         throw OperationFailure(
@@ -218,6 +226,7 @@ struct ClusterCopy {
             let start = try await checkpoint(of: group, on: node, through: log.end)
             log.batch.hardState(group, term: start.point.term, vote: nil)
             log.batch.installSnapshot(group, at: start.point, start.state)
+            log.isTrimmed = true
             log.next = start.point.index.next
             log.checksum = start.point.checksum
         }

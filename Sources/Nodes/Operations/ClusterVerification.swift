@@ -130,7 +130,7 @@ package struct ClusterVerification {
         guard let id = ShardID(shard.shard) else { return }
         // Other code may make different states of the same events.
         func version(_ node: NodeID?) -> UInt32? {
-            programs.first { $0.node == node }?.kinds.first { $0.kind == id.kind }?.version
+            programs.first { $0.node == node }?.kinds.first { $0.kind == id.kind && $0.problem == nil }?.version
         }
         let nodes = nodes.filter { version($0) != nil && version($0) == version(shard.owner) }
         guard nodes.count > 1 else { return }

@@ -44,6 +44,7 @@ final class PeerState {
     private(set) var kinds: Set<String>?
     /// Code versions above 1, by kind.
     private(set) var versions: [String: UInt32] = [:]
+    private(set) var forms: [FormReport] = []
     /// The last reading of its clock, and when it arrived.
     fileprivate var clock: (wall: WallTime, at: Instant)?
     /// When it last reported an impaired disk.
@@ -93,6 +94,7 @@ final class PeerState {
 
     /// - Parameter list: as in `PeerMessage.kinds`.
     func runs(_ list: [String]) {
+        forms = FormReport.all(in: list)
         kinds = Set(list.filter { !$0.contains(":") })
         versions = [:]
         for parts in list.map({ $0.split(separator: ":") }) where parts.count == 2 {

@@ -24,6 +24,7 @@ extension ShardMachine {
         result.rest = ShardMeta(
             keys: keys, clock: clock, work: stored, version: version,
             graveyard: graveyard, quarantines: quarantines)
+        result.rest?.forms = forms
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let taken = channels.takeChanges().rows
         if !settings.broken.contains(.forgetLanes) { result.sessions += taken }
@@ -132,8 +133,8 @@ extension EntitySlot {
         case .notLoaded: nil
         case .value(let value, let revision):
             unapplied.isEmpty
-                ? .value(value, revision: revision)
-                : .halted(value, revision: revision, unapplied: unapplied)
+                ? .value(value.detached(), revision: revision)
+                : .halted(value.detached(), revision: revision, unapplied: unapplied)
         case .unreadable(let state, _):
             .stored(
                 StoredState(
@@ -161,6 +162,7 @@ struct ShardMeta: Sendable {
     var work = StoredWork()
     /// As `ShardMachine.version`.
     var version: UInt32 = 1
+    var forms = ShardForms()
     var graveyard = ErasureTable()
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<String> = []
@@ -190,6 +192,7 @@ struct ShardMeta: Sendable {
                 next: form.nextWork ?? 1, lineage: form.lineage ?? 0, items: try form.work.map(WorkItem.list) ?? [],
                 rows: form.workRows)
             version = form.version ?? 1
+            forms = form.forms ?? ShardForms()
             graveyard = form.graveyard ?? ErasureTable()
             graveyard.hasBlanks = form.hasBlanks ?? false
             quarantines = Set(form.quarantines ?? [])
@@ -211,6 +214,7 @@ struct ShardMeta: Sendable {
             keyBuckets: buckets.map { Form.Bucket(through: $0.through.rawValue, count: $0.count, newest: $0.newest) },
             age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
         if version > 1 { form.version = version }
+        if forms.newest != nil { form.forms = forms }
         if !graveyard.isEmpty { form.graveyard = graveyard }
         if graveyard.hasBlanks { form.hasBlanks = true }
         if !quarantines.isEmpty { form.quarantines = quarantines.sorted() }
@@ -241,6 +245,8 @@ struct ShardMeta: Sendable {
         var lineage: UInt64?
         /// Written once it is above 1.
         var version: UInt32?
+        /// Written from format 3 on.
+        var forms: ShardForms?
         /// Written once an entity was erased.
         var graveyard: ErasureTable?
         /// Concerns this replica only.

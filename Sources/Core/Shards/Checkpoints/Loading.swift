@@ -168,7 +168,7 @@ extension ShardMachine {
 
     /// Whether another version of the code has made the stored state.
     private func isOfOthers(_ stored: StoredState) -> Bool {
-        !stored.state.isEmpty && stored.version.map { $0 != runtime.version } ?? false
+        !stored.state.isEmpty && stored.version.map { $0 != stateMark } ?? false
     }
 
     /// Stores it in the next checkpoint, so that it is not rebuilt at each load.
@@ -230,7 +230,7 @@ extension ShardMachine {
     {
         let entity = request.entity
         let origin = graveyard.origin(of: entity)
-        var first = StoredState(revision: origin, state: [], version: runtime.version)
+        var first = StoredState(revision: origin, state: [], version: stateMark)
         if isFatal { first.state = (try? runtime.initial.encoded()) ?? StoredState.lost }
         // Erased data may still be there until the next checkpoint.
         let isGone =
@@ -251,7 +251,7 @@ extension ShardMachine {
         slot.bytes += stored.state.count
         if request.isRebuild, stored.state.isEmpty, let begun = partlyRebuilt[entity] {
             slot = begun
-            if isFatal { slot.halt(version: runtime.version, reason: Self.fatal) }
+            if isFatal { slot.halt(version: stateMark, reason: Self.fatal) }
         }
         slot.isUnversioned = stored.version == nil && !stored.state.isEmpty && !runtime.isSteady
         guard let unapplied = stored.unapplied else { return slot }
@@ -281,16 +281,15 @@ extension ShardMachine {
             return .unreadable(stored, reason: "its state was never encoded")
         }
         // A state without a version may be of any code. It is trusted until the shard has an entry of format 2.
-        let isOwn =
-            stored.version == runtime.version || (stored.version == nil && (runtime.isSteady || clock.age == nil))
+        let isOwn = stored.version.map { forms.isOwn($0, runtime) } ?? (runtime.isSteady || clock.age == nil)
         do throws(Unreadable) {
             if isOwn || settings.broken.contains(.useForeignState) {
                 return .value(try runtime.value(fromState: stored.state), revision: stored.revision)
             }
-            guard let version = stored.version ?? (isAllThereIs ? 1 : nil) else {
+            guard let version = stored.version.map(forms.version) ?? (isAllThereIs ? 1 : nil) else {
                 return .unreadable(stored, reason: "it has no code version")
             }
-            if version == runtime.version {
+            if version == runtime.version, stored.version == nil {
                 return .value(try runtime.value(fromState: stored.state), revision: stored.revision)
             }
             if version < runtime.version, let value = try runtime.value(upgrading: stored.state, from: version) {

@@ -91,23 +91,30 @@ public struct EntityRow: Sendable {
 
     /// The state to write. Encodes it at each call: use it once, on the journal's thread.
     ///
-    /// A state that the entity's code cannot encode is stored as a quarantined `null`. The shard goes on, and the
-    /// journal still has the entity's events.
+    /// A state that the entity's code cannot encode is stored as an earlier state and the events since, or
+    /// else as a quarantined `null`. The shard goes on.
     public func stored() -> StoredState {
         switch content {
         case .stored(let state): state
         case .value(let value, let revision): stored(value, revision: revision, unapplied: nil)
         case .halted(let value, let revision, let unapplied):
-            stored(value, revision: revision, unapplied: EventRun.text(unapplied))
+            stored(value, revision: revision, unapplied: unapplied)
         case .nothing: StoredState(revision: 0, state: StoredState.lost)
         }
     }
 
-    private func stored(_ value: any EntityValue, revision: UInt64, unapplied: [UInt8]?) -> StoredState {
+    private func stored(_ value: any EntityValue, revision: UInt64, unapplied runs: [EventRun]?) -> StoredState {
+        let unapplied = runs.map { EventRun.text($0) }
         do throws(Unreadable) {
             let state = try value.encoded()
             return StoredState(revision: revision, state: state, version: version, unapplied: unapplied)
         } catch {
+            if let (state, events) = value.substitute() {
+                let count = events.reduce(0) { $0 + (EventArray.count($1.events) ?? 0) }
+                return StoredState(
+                    revision: revision - UInt64(count), state: state, version: version,
+                    unapplied: EventRun.text(events + (runs ?? [])))
+            }
             return StoredState(
                 revision: revision, state: StoredState.lost, version: version,
                 unapplied: unapplied ?? RecordedOutcome.noEvents)

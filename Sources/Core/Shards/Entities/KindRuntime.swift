@@ -16,6 +16,9 @@ public struct KindRuntime: Sendable {
     package let upcasts: Upcasts
     /// The entity before its first event.
     let initial: any EntityValue
+    fileprivate let replay: @Sendable () -> any ReplayedState
+    /// Nil where only versions are compared, as for built-in kinds.
+    package var form: KindForm?
     /// Whether states without a version can be used, as the kind has never changed.
     public let isSteady: Bool
     private let decodeState: @Sendable ([UInt8]) throws(Unreadable) -> any EntityValue
@@ -38,9 +41,10 @@ public struct KindRuntime: Sendable {
         upcasts = E.upcasts
         let kind = TypedKind<E>()
         initial = TypedValue(E(), of: kind)
+        replay = { TypedReplay(kind: kind) }
         decodeState = { (state: [UInt8]) throws(Unreadable) -> any EntityValue in
             do throws(JSONError) {
-                return TypedValue(try kind.states.decode(state), of: kind)
+                return TypedValue(try kind.states.decode(state), of: kind, bytes: state.count)
             } catch {
                 throw Unreadable(reason: "\(error)")
             }
@@ -134,12 +138,12 @@ private struct AbsentEntity: Entity {
 /// Replays an entity's events from the first one on, to get its state at any revision.
 public struct EntityReplay: Sendable {
     private let kind: String
-    private var value: any EntityValue
+    private var value: any ReplayedState
     public private(set) var revision: UInt64 = 0
 
     public init(_ runtime: KindRuntime) {
         kind = runtime.name
-        value = runtime.initial
+        value = runtime.replay()
     }
 
     /// Applies one event, given as JSON, that code of `version` decided.
@@ -153,7 +157,7 @@ public struct EntityReplay: Sendable {
     public mutating func apply(all run: EventRun) throws(Failure) {
         let count: Int
         do throws(Unreadable) {
-            (value, count) = try value.applying(run)
+            count = try value.apply(run)
         } catch {
             throw Failure(
                 .quarantined, "what follows revision \(revision) cannot be read as events of \(kind): \(error.reason)")

@@ -92,7 +92,7 @@ struct NodeStarter: Sendable {
             recovery, seeds, advertised: advertised, listen: reserved, network)
         let loop = loop
         let configuration = configuration
-        let runtimes = (kinds + SystemKinds.all).map { KindRuntime($0) }
+        let runtimes = await KindRuntime.withForms(kinds + SystemKinds.all)
         let (ready, ended) = (Latch(), Latch())
         let core = try await loop.submit {
             let core = try Self.makeCore(

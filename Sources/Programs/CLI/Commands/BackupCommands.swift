@@ -38,7 +38,9 @@ struct ClusterBackup: AsyncParsableCommand {
         StandardOutput.line("Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
     }
 
-    static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool) async throws -> BackupManifest {
+    static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool, withStates: Bool = false) async throws
+        -> BackupManifest
+    {
         let folder = try NewFolder(path, for: "backup")
         defer { folder.discard() }
         let copying = ProgressBar("copying", .count("entries"), isQuiet: isQuiet)
@@ -47,7 +49,7 @@ struct ClusterBackup: AsyncParsableCommand {
         do {
             let manifest = try await cluster.withCluster {
                 try await Backups.copy(
-                    $0, into: folder.draft, within: cluster.limit,
+                    $0, into: folder.draft, within: cluster.limit, withStates: withStates,
                     // Not earlier, as callers wait for this process while shards are paused.
                     released: ProcessPriority.lower, copying: copying.show, verifying: verifying.show)
             }
