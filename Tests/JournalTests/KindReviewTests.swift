@@ -89,7 +89,7 @@ import Testing
         Tens.version = 1
         defer { Tens.version = 2 }
         let (review, found) = try review(KindRuntime(Tens.self))
-        #expect(review.isHarmful && review.undeclared == 1 && !found.isSound)
+        #expect(review.isHarmful && review.undeclared == 1 && !found.isSound && found.damage.isEmpty)
     }
 
     @Test func `a version that goes down is harm`() throws {

@@ -207,7 +207,7 @@ struct QuarantineTests {
         #expect(try nests.replica.state("n").revision == UInt64(accepted))
     }
 
-    @Test("a state that has no JSON is stored as quarantined, and the shard goes on")
+    @Test("a state that has no JSON is stored as an earlier one and its events, and the shard goes on")
     func unencodableState() throws {
         var leader = try Leader(KindRuntime(Notes.self))
         _ = try leader.run(.note("n", "weigh", #"{"weight":1e308}"#))
@@ -215,11 +215,10 @@ struct QuarantineTests {
         _ = try leader.run(.note("m", "write", #"{"line":"x"}"#))
         #expect(try leader.replica.state("n").code == .unstorable)
         try leader.replica.checkpoint()
-        #expect(
-            leader.replica.journal.entities[Array("n".utf8)]
-                == StoredState(revision: 2, state: Array("null".utf8), version: 1, unapplied: Array("[]".utf8)))
+        let stored = try #require(leader.replica.journal.entities[Array("n".utf8)])
+        #expect(stored.revision == 1 && stored.unappliedCount == 1)
         try leader.replica.restart()
-        #expect(try leader.replica.state("n").code == .quarantined)
+        #expect(try leader.replica.ask("n", "lines").revision == 2)
         #expect(try leader.replica.ask("m", "lines").json == #"["x"]"#)
     }
 

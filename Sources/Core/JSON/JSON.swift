@@ -32,14 +32,7 @@ public enum JSON {
     public static func encode(
         _ value: some Encodable, reserving capacity: Int, as form: Form = .text, depth: Int = documentDepthMax
     ) throws(JSONError) -> [UInt8] {
-        let output = JSONOutput(reserving: capacity, form: form, depthMax: depth)
-        do {
-            try output.encode(value)
-            if let failure = output.failure { throw failure }
-        } catch {
-            throw JSONError(encoding: error)
-        }
-        return output.take()
+        try JSONOutput(reserving: capacity, form: form, depthMax: depth).finish(with: value)
     }
 
     /// Decodes one value from the whole of `bytes`. Members that `Value` does not ask for are checked and ignored.

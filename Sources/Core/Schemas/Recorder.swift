@@ -250,7 +250,7 @@ extension Dictionary: PlainSchema where Key: Decodable, Value: Decodable {
     /// Keys other than text are written in an array, each before its value, or as object members with
     /// `CodingKeyRepresentable`.
     static func schema(in derivation: Derivation) -> JSONValue {
-        guard Key.self == String.self || Key.self == Int.self else { return [:] }
+        guard Key.self == String.self || Key.self == Int.self || derivation.describesAllDictionaries else { return [:] }
         return ["type": "object", "additionalProperties": derivation.schema(of: Value.self)]
     }
     static var neutral: [Key: Value] { [:] }

@@ -20,11 +20,9 @@ public struct EntitySchema: Sendable {
     public var event: JSONValue
     public var commands: [Message]
     public var queries: [Message]
-    private let hasOlderEvents: Bool
 
     /// - Complexity: decodes a sample of every type, once for each case of an enum.
     public init<E: Entity>(_: E.Type) {
-        hasOlderEvents = E.version > 1
         state = Schema.of(E.self)
         event = Schema.of(E.Event.self)
         (commands, queries) = ([], [])
@@ -32,9 +30,9 @@ public struct EntitySchema: Sendable {
         for listed in E.queries.listed { queries.append(Self.query(listed.type, of: E.self, named: listed.name)) }
     }
 
-    /// Events by name, with their data; empty if unknown. Events of earlier versions may have other forms.
+    /// Events by name, with their data; empty if unknown. Nodes show events of earlier versions in these forms too.
     public var eventCases: [(name: String, data: JSONValue)] {
-        guard !hasOlderEvents, event["oneOf"] != nil || event["additionalProperties"] != nil else { return [] }
+        guard event["oneOf"] != nil || event["additionalProperties"] != nil else { return [] }
         return (event["oneOf"]?.array ?? [event]).compactMap { $0["properties"]?.object?.members.first }.map {
             ($0.key, $0.value)
         }
@@ -75,6 +73,10 @@ public enum Schema {
 /// Types being derived, so that a recursive type ends.
 struct Derivation {
     private var types: [ObjectIdentifier] = []
+    /// Describes a dictionary's values whatever its keys are, though its JSON may then be an array.
+    let describesAllDictionaries: Bool
+
+    init(describesAllDictionaries: Bool = false) { self.describesAllDictionaries = describesAllDictionaries }
 
     private static let depthMax = 16
     /// Texts to try until the type accepts one: any text, a UUID, a time, an address.

@@ -77,6 +77,12 @@ extension RequestFailure {
             retryAfterMilliseconds: 1_000)
     }
 
+    static func otherForm(_ shard: String, on node: NodeID, _ problem: String) -> RequestFailure {
+        RequestFailure(
+            .notCommitted, .versionUnreadable,
+            "no node can serve \(shard); nothing happened. Node \(node) \(problem).", retryAfterMilliseconds: 1_000)
+    }
+
     static func versionGoesBack(_ shard: String, to version: UInt32, from served: UInt32) -> RequestFailure {
         RequestFailure(
             .invalid, .versionGoesBack,

@@ -86,6 +86,7 @@ extension Engine {
     private func comparable(_ replica: Replica) -> [NodeID] {
         replica.raft.configuration.voters.filter {
             $0 != node && isFit($0) && version(of: replica.kind, on: $0) == replica.shard!.runtime.version
+                && !hasOtherForm(replica, on: $0)
         }
     }
 

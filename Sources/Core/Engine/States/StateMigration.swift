@@ -5,8 +5,8 @@ internal import HoldfastShards
 /// The migration of a replica's stored states to this program's version of the kind's code.
 struct StateMigration {
     fileprivate var pass: Pass?
-    /// The version that made all states on disk, once a pass has ended.
-    fileprivate var version: UInt32 = 0
+    /// The mark of all states on disk, once a pass has ended.
+    fileprivate var mark: UInt32 = 0
 
     var isUnderWay: Bool { pass != nil }
     var awaitsCheckpoint: Bool { pass?.isComplete ?? false }
@@ -64,12 +64,11 @@ extension Engine {
         advanceMigration(of: replica)
     }
 
-    /// Whether the shard's checkpoint may have states made by other code. A kind whose first version still serves has
-    /// none.
+    /// Whether the shard's checkpoint may have states made by other code. A kind that has never changed has none.
     private func mayHaveOtherStates(_ replica: Replica) -> Bool {
         // Runs for every shard at every tick: read properties, do not copy the machine.
         guard let version = replica.shard?.runtime.version else { return false }
-        return version > 1 && replica.migration.version != version
+        return (version > 1 || replica.shard!.forms.isMixed) && replica.migration.mark != replica.shard!.stateMark
     }
 
     private func isMigrationDue(_ replica: Replica) -> Bool {
@@ -92,7 +91,7 @@ extension Engine {
                 .states(at: .zero, after: migration.after), of: replica, for: Origin(caller: .migration(replica.group)))
         } else if !replica.shard!.hasUnwrittenMigrations {
             replica.migration.pass = nil
-            replica.migration.version = replica.shard!.runtime.version
+            replica.migration.mark = replica.shard!.stateMark
         }
     }
 
@@ -109,10 +108,10 @@ extension Engine {
         // After a failed read, ask again with the next tick.
         guard replica.isShard, case .document(let body) = response, let page = try? StateDigests(encoded: body)
         else { return }
-        let version = replica.shard!.runtime.version
+        let mark = replica.shard!.stateMark
         replica.migration.pass!.after = page.states.last?.entity ?? replica.migration.pass!.after
         replica.migration.pass!.isLast = page.isLast || page.states.isEmpty
-        replica.migration.pass!.waiting = page.states.filter { $0.version != version }.map(\.entity).reversed()
+        replica.migration.pass!.waiting = page.states.filter { $0.version != mark }.map(\.entity).reversed()
         advanceMigration(of: replica)
     }
 

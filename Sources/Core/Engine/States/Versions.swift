@@ -11,16 +11,20 @@ internal import HoldfastShards
 /// The old version serves until a majority of the shard's voters run a newer one. Then an entry *activates* the newer
 /// one. From there on, members with older code store and vote, but decide and answer nothing. So replicas never differ
 /// by the code that made their states, and a failover during a rollout finds a node that can read them.
+///
+/// A majority activates another form of the serving version in the same way; see `FormReport`.
 struct VersionActivation {
     /// The version that this node last activated, and in which term.
     fileprivate var last: (term: Term, version: UInt32)?
+    /// The term in which this node last activated its form.
+    fileprivate var formTerm: Term?
 }
 
 extension Engine {
     /// Whether this node's program may decide and answer there.
     func mayServe(_ replica: Replica) -> Bool {
         // Runs with every command: read properties, do not copy the machine.
-        let isOwn = replica.shard?.version == replica.shard?.runtime.version
+        let isOwn = replica.shard?.runsServingCode ?? true
         if isOwn, replica.activation.last == nil { return true }
         if replica.isAbsent { return false }
         guard replica.isShard, !settings.broken.contains(.serveAnyVersion)
@@ -48,12 +52,12 @@ extension Engine {
 
     /// Whether a majority of the shard's voters run this version or a newer one.
     private func isRunByMajority(_ version: UInt32, _ replica: Replica) -> Bool {
+        isMajority(of: replica) { self.version(of: replica.kind, on: $0).map { $0 >= version } ?? false }
+    }
+
+    private func isMajority(of replica: Replica, where counts: (NodeID) -> Bool) -> Bool {
         let voters = replica.raft.configuration.voters
-        let count = voters.count { voter in
-            (voter == node || peers[voter]?.isConnected ?? false)
-                && self.version(of: replica.kind, on: voter).map { $0 >= version } ?? false
-        }
-        return 2 * count > voters.count
+        return 2 * voters.count { ($0 == node || peers[$0]?.isConnected ?? false) && counts($0) } > voters.count
     }
 
     /// Whether a node may lead the shard: its code is the serving version, or the next one.
@@ -63,7 +67,17 @@ extension Engine {
         guard !settings.broken.contains(.serveAnyVersion) else { return true }
         let served = version(activatedIn: replica)
         guard let version = version(of: replica.kind, on: peer), version >= served else { return false }
-        return version == served || isRunByMajority(version, replica)
+        return (version == served && !hasOtherForm(replica, on: peer)) || runsNextCode(replica, on: peer)
+    }
+
+    /// Whether a node's code does not serve the shard yet, and may be activated.
+    private func runsNextCode(_ replica: Replica, on peer: NodeID) -> Bool {
+        guard let version = version(of: replica.kind, on: peer) else { return false }
+        if version > replica.shard!.version { return isRunByMajority(version, replica) }
+        guard hasOtherForm(replica, on: peer), let form = form(of: replica, on: peer), form.obstacle == nil else {
+            return false
+        }
+        return isMajority(of: replica) { formID(of: replica.kind, on: $0) == form.id }
     }
 
     /// Activates this program's code, or hands the shard to a node that may serve it. Called from time to time while
@@ -71,28 +85,47 @@ extension Engine {
     func settleVersion(of replica: Replica) {
         guard replica.servingTerm != nil, !isStopping, replica.isShard else { return }
         // Read as in `mayServe`.
-        let (served, own) = (replica.shard!.version, replica.shard!.runtime.version)
+        let own = replica.shard!.runtime.version
         if replica.isAbsent { return handOver(replica, isForVersion: true) }
         if mayServe(replica) {
+            if recordsForm(replica), replica.shard!.forms.newest?.version != own { activate(replica) }
             beginWork(of: replica)
-        } else if served < own, isRunByMajority(own, replica) {
+        } else if runsNextCode(replica, on: node), own >= version(activatedIn: replica) {
             return activate(replica)
         }
         // If most nodes run newer code, it will become the serving version.
         let isBehind = replica.raft.configuration.voters.contains { peer in
-            version(of: replica.kind, on: peer).map { $0 > max(served, own) && isRunByMajority($0, replica) } ?? false
+            peer != node && runsNextCode(replica, on: peer)
         }
         if isBehind || !mayServe(replica) { handOver(replica, isForVersion: true) }
     }
 
     private func activate(_ replica: Replica) {
-        guard replica.activation.last?.term != replica.raft.term, !disk.isImpaired, !isFenced(replica) else { return }
-        _ = append(replica.shard!.runtime.version, to: replica)
+        guard !disk.isImpaired, !isFenced(replica) else { return }
+        let (own, term) = (replica.shard!.runtime.version, replica.raft.term)
+        if own > replica.shard!.version {
+            if replica.activation.last?.term != term { _ = append(own, to: replica) }
+        } else if replica.activation.formTerm != term,
+            propose(replica.shard!.formRecord(wall: time, at: now, salt: salt()), in: replica) != nil
+        {
+            replica.activation.formTerm = term
+            guard let difference = form(of: replica, on: node)?.difference else { return }
+            notice(
+                "the kind has changed without a new version: its states are rebuilt from their events",
+                group: replica.group, detail: difference)
+        }
+    }
+
+    private func recordsForm(_ replica: Replica) -> Bool {
+        replica.shard!.runtime.form != nil && formatFloor >= FormatVersion.third
     }
 
     /// Appends the entry that activates a version; nil if that is not possible now.
     private func append(_ version: UInt32, to replica: Replica) -> LogIndex? {
-        let payload = replica.shard!.versionRecord(version, wall: time, at: now, salt: salt())
+        let payload =
+            version == replica.shard!.runtime.version && recordsForm(replica)
+            ? replica.shard!.formRecord(wall: time, at: now, salt: salt())
+            : replica.shard!.versionRecord(version, wall: time, at: now, salt: salt())
         guard let (index, term) = propose(payload, in: replica) else { return nil }
         replica.activation.last = (term, version)
         notice("activates version \(version) of the kind's code", group: replica.group)
@@ -129,9 +162,8 @@ extension Engine {
     /// A request for a shard that this program's code does not serve. It waits for a node that does, if there is one.
     func refuseVersion(_ pending: OpenRequest, _ replica: Replica) {
         if pending.work != nil { return respond(to: pending.origin, .failed(.moving)) }
-        let shard = replica.shard!
         let isPassing =
-            (shard.version < shard.runtime.version && isRunByMajority(shard.runtime.version, replica))
+            runsNextCode(replica, on: node)
             || replica.raft.configuration.voters.contains { $0 != node && isFit($0) && mayServe(replica, on: $0) }
         if isPassing { return enqueue(pending, in: replica) }
         respond(to: pending.origin, .failed(unserved(replica)))
@@ -140,6 +172,9 @@ extension Engine {
     /// Why this program does not serve the shard.
     func unserved(_ replica: Replica) -> RequestFailure {
         let shard = replica.shard!
+        if let problem = form(of: replica, on: node)?.problem {
+            return .otherForm(replica.name, on: node, problem)
+        }
         return shard.runtime.isAbsent
             ? .noRunner(of: replica.kind)
             : .versionUnreadable(replica.name, served: shard.version, own: shard.runtime.version)
@@ -147,11 +182,11 @@ extension Engine {
 
     // MARK: What nodes tell each other
 
-    /// Each kind by its name, and once more as `order:3` if its version is above 1.
+    /// Each kind by its name, and once more as `order:3` if its version is above 1; then the forms.
     var ownKinds: [String] {
         runtimes.values.flatMap { $0.version == 1 ? [$0.name] : [$0.name, "\($0.name):\($0.version)"] }.sorted()
+            + (formatFloor >= FormatVersion.third ? ownForms.map(\.text) : [])
     }
-
 }
 
 /// Which node runs which kinds. Nodes tell each other; the directory does not store it, as it changes with each
@@ -164,7 +199,10 @@ extension Engine {
 
     /// Repeated, as a message may be lost. A peer without it assumes that this node runs version 1 of every kind.
     func repeatKinds() {
-        guard runtimes.contains(where: { $0.value.version > 1 }) || replicas.contains(where: \.isAbsent) else { return }
+        guard
+            runtimes.contains(where: { $0.value.version > 1 || $0.value.form != nil })
+                || replicas.contains(where: \.isAbsent)
+        else { return }
         broadcast(.kinds(ownKinds))
     }
 
@@ -214,9 +252,13 @@ extension Engine {
     func runningKinds(_ members: [NodeID]) -> [RunningKinds] {
         members.filter { $0 == node || peers[$0]?.isConnected ?? false }.map { member in
             let names = member == node ? runtimes.keys.sorted() : (peers[member]?.kinds ?? []).sorted()
-            return RunningKinds(
-                node: member,
-                kinds: names.map { RunningKinds.Version(kind: $0, version: version(of: $0, on: member) ?? 1) })
+            let forms = forms(on: member)
+            let kinds = names.map { kind in
+                var running = RunningKinds.Version(kind: kind, version: version(of: kind, on: member) ?? 1)
+                running.problem = forms.first { $0.kind == kind }?.problem
+                return running
+            }
+            return RunningKinds(node: member, kinds: kinds)
         }
     }
 }

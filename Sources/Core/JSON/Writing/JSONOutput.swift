@@ -34,6 +34,7 @@ final class JSONOutput {
     @exclusivity(unchecked) var detachment: Detachment?
     /// Set where nothing can be thrown; the next throwing call throws it.
     @exclusivity(unchecked) var failure: JSONError?
+    @exclusivity(unchecked) var excerpt: Excerpt?
     @exclusivity(unchecked) private var serial: UInt32 = 0
     @exclusivity(unchecked) private var calls = 0
 
@@ -48,6 +49,18 @@ final class JSONOutput {
         bytes = []
         bytes.reserveCapacity(capacity)
         frames.reserveCapacity(4)
+    }
+
+    /// Writes the whole value, and hands over its bytes.
+    @inline(__always)
+    func finish(with value: some Encodable) throws(JSONError) -> [UInt8] {
+        do {
+            try encode(value)
+            if let failure { throw failure }
+        } catch {
+            throw JSONError(encoding: error)
+        }
+        return take()
     }
 
     func take() -> [UInt8] {
@@ -200,7 +213,13 @@ final class JSONOutput {
         let outerDetachment = detachment
         detachment = nil
         let place = push(.undecided, type: Value.self)
-        try value.encode(to: ValueEncoder(output: self, place: place))
+        let encoder = ValueEncoder(output: self, place: place)
+        // The type is tested first, as the cast of a value would unwrap an optional.
+        if let excerpt, Value.self is any Shortenable.Type, let collection = value as? any Shortenable {
+            try collection.shortened(to: excerpt).encode(to: encoder)
+        } else {
+            try value.encode(to: encoder)
+        }
         if detachment != nil { reattach() }
         while top != outer { closeTop() }
         while frames.count > before { frames.removeLast() }

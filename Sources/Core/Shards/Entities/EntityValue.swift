@@ -10,6 +10,12 @@ protocol EntityValue: AnyObject, Sendable {
     func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int)
     /// The state as JSON.
     func encoded() throws(Unreadable) -> [UInt8]
+    /// The same state, if a command may lead to it from `previous` (hazard unstorable).
+    func checked(after previous: any EntityValue) throws(Unreadable) -> any EntityValue
+    /// The same state, for another thread to encode.
+    func detached() -> any EntityValue
+    /// What to store if the state has no JSON: an earlier state that has, and the events since.
+    func substitute() -> (state: [UInt8], events: [EventRun])?
 }
 
 /// An entity's decision about a command.
@@ -26,62 +32,24 @@ struct Unreadable: Error {
     var reason: String
 }
 
-/// The only implementation of `EntityValue`.
+/// A state by itself: one of a fixed size, or one that is known to be storable.
 final class TypedValue<E: Entity>: EntityValue {
     let entity: E
     let kind: TypedKind<E>
+    /// The size of its JSON; 0 if it was not measured.
+    let bytes: Int
 
-    init(_ entity: E, of kind: TypedKind<E>) {
+    init(_ entity: E, of kind: TypedKind<E>, bytes: Int = 0) {
         self.entity = entity
         self.kind = kind
+        self.bytes = bytes
     }
 
     func decide(command name: String, payload: [UInt8], in context: Context) -> Decided {
-        guard let place = kind.commands[name] else { return .failed(kind.unknownCommand(name)) }
         do throws(Failure) {
-            switch try kind.decisions[place](payload, entity, context) {
-            case .refused(let json, let message):
-                return .unchanged(CommandResult(json: json, refusalMessage: message), [])
-            case .decided(let events, let reply, let actions):
-                return events.isEmpty
-                    ? .unchanged(CommandResult(json: reply), actions)
-                    : try record(events, reply: reply, actions, of: name)
-            }
+            return try kind.record(try kind.decision(of: name, payload, on: entity, in: context), of: name, on: self)
         } catch {
             return .failed(error)
-        }
-    }
-
-    /// Applies events after a round trip through JSON. So the leader's state is the one that a replay gives, and an
-    /// event that cannot be read back never gets into the journal.
-    private func record(_ events: [E.Event], reply: [UInt8], _ actions: [Action], of name: String)
-        throws(Failure) -> Decided
-    {
-        let bytes = try encode(events, of: name)
-        let (next, count): (value: any EntityValue, count: Int)
-        do throws(Unreadable) {
-            (next, count) = try applying(EventRun(bytes, of: E.version))
-            guard count == events.count else {
-                throw Unreadable(reason: "\(events.count) were written and \(count) read back")
-            }
-        } catch {
-            throw Failure(.unstorable, "an event of \(name) cannot be read back: \(error.reason)")
-        }
-        if kind.triesStates { try tryState(next, after: name) }
-        return .changed(events: bytes, count: count, next: next, reply: reply, actions)
-    }
-
-    /// Refuses what a checkpoint could not store, such as an infinite sum or a state that is nested too deeply (hazard
-    /// unstorable).
-    private func tryState(_ next: any EntityValue, after name: String) throws(Failure) {
-        do throws(Unreadable) {
-            let bytes = try next.encoded()
-            do throws(JSONError) { _ = try kind.states.decode(bytes) } catch { throw Unreadable(reason: "\(error)") }
-        } catch {
-            throw Failure(
-                .unstorable,
-                "the state after \(name) cannot be stored and read back: \(error.reason). Nothing happened; the entity stays as it was."
-            )
         }
     }
 
@@ -90,14 +58,83 @@ final class TypedValue<E: Entity>: EntityValue {
         return try answer(payload, entity)
     }
 
+    func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int) {
+        guard kind.hasFixedSize else { return try GrowingValue(self).applying(run) }
+        var entity = entity
+        let count = try kind.forEachEvent(of: run) { entity.apply($0) }
+        return (TypedValue(entity, of: kind), count)
+    }
+
+    func encoded() throws(Unreadable) -> [UInt8] { try kind.encode(state: entity) }
+    func checked(after _: any EntityValue) throws(Unreadable) -> any EntityValue { try kind.verified(entity) }
+    func detached() -> any EntityValue { self }
+    func substitute() -> (state: [UInt8], events: [EventRun])? { nil }
+}
+
+/// A type-erased state that changes in place, for replays that need no earlier state.
+protocol ReplayedState: Sendable {
+    /// Applies all events or none, and returns their number.
+    mutating func apply(_ run: EventRun) throws(Unreadable) -> Int
+    func encoded() throws(Unreadable) -> [UInt8]
+}
+
+struct TypedReplay<E: Entity>: ReplayedState {
+    var entity = E()
+    let kind: TypedKind<E>
+
+    mutating func apply(_ run: EventRun) throws(Unreadable) -> Int { try kind.apply(run, to: &entity) }
+    func encoded() throws(Unreadable) -> [UInt8] { try kind.encode(state: entity) }
+}
+
+/// From a command to its events, and from events to a state.
+extension TypedKind {
+    @inline(__always)
+    func decision(of name: String, _ payload: [UInt8], on entity: E, in context: Context) throws(Failure)
+        -> TypedDecision<E>
+    {
+        guard let place = commands[name] else { throw unknownCommand(name) }
+        return try decisions[place](payload, entity, context)
+    }
+
+    /// Applies events after a round trip through JSON. So the leader's state is the one that a replay gives, and an
+    /// event that cannot be read back never gets into the journal.
+    @inline(__always)
+    func record(_ decision: TypedDecision<E>, of name: String, on value: some EntityValue) throws(Failure) -> Decided {
+        switch decision {
+        case .refused(let json, let message):
+            return .unchanged(CommandResult(json: json, refusalMessage: message), [])
+        case .decided(let events, let reply, let actions):
+            guard !events.isEmpty else { return .unchanged(CommandResult(json: reply), actions) }
+            let bytes = try encode(events, of: name)
+            var (next, count): (any EntityValue, Int)
+            do throws(Unreadable) {
+                (next, count) = try value.applying(EventRun(bytes, of: E.version))
+                guard count == events.count else {
+                    throw Unreadable(reason: "\(events.count) were written and \(count) read back")
+                }
+            } catch {
+                throw Failure(.unstorable, "an event of \(name) cannot be read back: \(error.reason)")
+            }
+            do throws(Unreadable) {
+                if triesStates { next = try next.checked(after: value) }
+            } catch {
+                throw Failure(
+                    .unstorable,
+                    "the state after \(name) cannot be stored and read back: \(error.reason). Nothing happened; the entity stays as it was."
+                )
+            }
+            return .changed(events: bytes, count: count, next: next, reply: reply, actions)
+        }
+    }
+
     /// One event is the rule, and is faster to encode without the array.
     private func encode(_ events: [E.Event], of name: String) throws(Failure) -> [UInt8] {
-        let first = EventArray.array(of: try write(events[0], kind.events, as: "an event of \(name)"))
+        let first = EventArray.array(of: try write(events[0], self.events, as: "an event of \(name)"))
         if events.count == 1, first.count <= Limits.payloadBytesMax { return first }
         var arrays = [first]
         var size = first.count
         for event in events.dropFirst() {
-            arrays.append(EventArray.array(of: try write(event, kind.events, as: "an event of \(name)")))
+            arrays.append(EventArray.array(of: try write(event, self.events, as: "an event of \(name)")))
             size += arrays[arrays.count - 1].count
             if size > Limits.payloadBytesMax { break }
         }
@@ -107,17 +144,19 @@ final class TypedValue<E: Entity>: EntityValue {
         return EventArray.joined(arrays)
     }
 
-    func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int) {
-        var entity = entity
+    /// Calls `body` with the events in today's form.
+    /// - Returns: the number of stored events.
+    @inline(__always)
+    func forEachEvent(of run: EventRun, _ body: (E.Event) -> Void) throws(Unreadable) -> Int {
         var count = 0
         let isArray = try EventArray.forEachElement(of: run.events) { (range) throws(Unreadable) in
             do throws(JSONError) {
                 let event = Array(run.events[range])
                 // The same as `E.read`, without an array for the usual single event.
                 if run.version >= E.version {
-                    entity.apply(try kind.events.decode(event))
+                    body(try events.decode(event))
                 } else {
-                    for event in try E.read(event, of: run.version, by: kind.events) { entity.apply(event) }
+                    for event in try E.read(event, of: run.version, by: events) { body(event) }
                 }
             } catch {
                 throw Unreadable(reason: "\(error)")
@@ -125,15 +164,29 @@ final class TypedValue<E: Entity>: EntityValue {
             count += 1
         }
         guard isArray else { throw Unreadable(reason: "the events are not a JSON array") }
-        return (TypedValue(entity, of: kind), count)
+        return count
     }
 
-    func encoded() throws(Unreadable) -> [UInt8] {
-        do throws(JSONError) {
-            return try kind.states.encode(entity)
-        } catch {
-            throw Unreadable(reason: "\(error)")
-        }
+    /// Applies all events or none, without a copy of the state.
+    func apply(_ run: EventRun, to entity: inout E) throws(Unreadable) -> Int {
+        var events: [E.Event] = []
+        let count = try forEachEvent(of: run) { events.append($0) }
+        for event in events { entity.apply(event) }
+        return count
+    }
+
+    func encode(state: E) throws(Unreadable) -> [UInt8] {
+        let json: [UInt8]
+        do throws(JSONError) { json = try states.encode(state) } catch { throw Unreadable(reason: "\(error)") }
+        guard json.count <= StateSize.rowMax else { throw StateSize.exceeded(json.count) }
+        return json
+    }
+
+    /// Writes and reads the whole state. That fails for an infinite sum, for example, or if it is nested too deeply.
+    func verified(_ state: E) throws(Unreadable) -> TypedValue<E> {
+        let json = try encode(state: state)
+        do throws(JSONError) { _ = try states.decode(json) } catch { throw Unreadable(reason: "\(error)") }
+        return TypedValue(state, of: self, bytes: json.count)
     }
 }
 
@@ -152,6 +205,8 @@ final class TypedKind<E: Entity>: Sendable {
     let states = JSONCoder<E>()
     /// Whether each next state is test-encoded before the command is acknowledged.
     let triesStates = !(E.self is any AlwaysStorable.Type)
+    /// Whether a state has no text or collection, so that it is cheap to copy and to encode.
+    let hasFixedSize = _isPOD(E.self)
 
     init() {
         var commands: [String: Int] = [:]

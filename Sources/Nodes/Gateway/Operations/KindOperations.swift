@@ -65,6 +65,8 @@ package struct KindDocument: Encodable, Sendable {
     package struct Member: Encodable, Sendable {
         package var node: NodeID
         package var version: UInt32
+        /// How its program differs from the one that serves under the same version.
+        package var problem: String?
     }
 
     package struct Shard: Encodable, Sendable {
@@ -92,7 +94,9 @@ package struct KindDocument: Encodable, Sendable {
         var documents: [KindDocument] = []
         for record in try await cluster.clusterMap(timeout: timeout).kinds where !StableName.isReserved(record.name) {
             let members = programs.compactMap { program in
-                program.kinds.first { $0.kind == record.name }.map { Member(node: program.node, version: $0.version) }
+                program.kinds.first { $0.kind == record.name }.map {
+                    Member(node: program.node, version: $0.version, problem: $0.problem)
+                }
             }
             let shards = try await cluster.questions(about: record.name, timeout: timeout).codes().map {
                 Shard($0.shard, $0.code)

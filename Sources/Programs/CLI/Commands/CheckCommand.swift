@@ -1,8 +1,10 @@
 import ArgumentParser
 import Foundation
+import HoldfastEntities
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
+import HoldfastShards
 
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -10,7 +12,8 @@ struct CheckCommand: AsyncParsableCommand {
         abstract: "Check before a rollout that this program can read all existing data.",
         discussion: """
             Run the new program's `check` on a node's folder, a backup, or a cluster (of which it takes a temporary \
-            backup). It reads every event and rebuilds every state.
+            backup). It compares the members of states and events with the recorded ones, reads every event, \
+            and rebuilds every stored state.
 
             Exits with 0 if all data is readable and states only change in kinds with a raised version, with 1 \
             otherwise, and with 74 if the file is damaged.
@@ -20,29 +23,32 @@ struct CheckCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        if let data = source.data { return try check(try JournalReader(directory: data)) }
-        if let from = source.from { return try check(try BackupSource(from).reader) }
+        let kinds = await KindRuntime.withForms(Program.current.kinds + SystemKinds.all)
+        if let data = source.data { return try check(try JournalReader(directory: data), kinds) }
+        if let from = source.from { return try check(try BackupSource(from).reader, kinds) }
         let path = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-check-\(UUID().uuidString)")
             .path
         defer { try? FileManager.default.removeItem(atPath: path) }
-        _ = try await ClusterBackup.make(path, from: source.cluster, isQuiet: output.json)
-        try check(try BackupSource(path).reader)
+        _ = try await ClusterBackup.make(path, from: source.cluster, isQuiet: output.json, withStates: true)
+        try check(try BackupSource(path).reader, kinds)
     }
 
-    private func check(_ reader: JournalReader) throws {
+    private func check(_ reader: JournalReader, _ kinds: [KindRuntime]) throws {
         defer { reader.close() }
-        let found = try output.verify(reader)
-        let isHarmful = found.reviews.contains { $0.isHarmful }
-        // A state that differs only because the code has changed is not damaged; it is reported below.
-        let damage = found.problems.filter { problem in
-            !found.reviews.contains { $0.undeclaredExample.map(problem.contains) ?? false }
+        let total = try reader.rowCountMax()
+        let found = try output.withProgress("checking") { bar in
+            try reader.verify(replaying: kinds) { bar.show($0, of: total) }
         }
+        let (isHarmful, damage) = (found.reviews.contains { $0.isHarmful }, found.damage)
+        let absent = Program.current.kinds.map { $0.kind }.filter { !found.reviews.map(\.kind).contains($0) }
         if output.json {
             StandardOutput.json(
                 CheckReport(
-                    sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), problems: damage))
+                    sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
+                    problems: damage))
         } else {
             for review in found.reviews { for line in review.lines { StandardOutput.line(line) } }
+            for kind in absent { StandardOutput.line("\(kind): nothing to compare: the data does not have this kind") }
             for problem in damage { StandardOutput.line(problem) }
         }
         guard damage.isEmpty else {
@@ -57,6 +63,8 @@ struct CheckCommand: AsyncParsableCommand {
 private struct CheckReport: Encodable {
     var sound: Bool
     var kinds: [KindFindings]
+    /// The program's kinds that the data does not have.
+    var absent: [String]
     var problems: [String]
 }
 
@@ -73,6 +81,8 @@ private struct KindFindings: Encodable {
     var misled: Int64
     var unreadable: [Event]
     var examples: [String]
+    var hasForm: Bool
+    var formChange: String?
 
     struct Event: Encodable {
         var type: String
@@ -87,6 +97,7 @@ private struct KindFindings: Encodable {
         (remade, differing, undeclared, stranded, misled) = (
             review.remade, review.differing, review.undeclared, review.stranded, review.misled
         )
+        (hasForm, formChange) = (review.hasForm, review.formChange)
         unreadable = review.unreadable.map {
             Event(type: $0.name, count: $0.count, entity: $0.entity, revision: $0.revision, reason: $0.reason)
         }
@@ -104,6 +115,7 @@ extension KindReview {
                 "version \(newest) has written events here, but this program has version \(version): it would "
                     + "serve nothing. Roll out version \(newest) or a newer one")
         }
+        if let formChange { report("\(formChange), but the version is still \(version): raise it") }
         for event in unreadable {
             report(
                 "\(event.count) events “\(event.name)” cannot be read, the first at revision \(event.revision) "
@@ -115,6 +127,8 @@ extension KindReview {
                 "\(undeclared) states would change, but the version is still \(version): raise it. "
                     + "\(undeclaredExample ?? "")")
         }
+        // The rest describes the rollout of a new version.
+        guard formChange == nil else { return lines }
         if stranded > 0 {
             report(
                 "\(stranded) states of earlier versions cannot be rebuilt, as their events are trimmed: the "
@@ -128,11 +142,14 @@ extension KindReview {
             report("\(differing) states will change, as version \(version) is new: \(difference ?? "")")
         }
         if remade > 0 { report("\(remade) of \(entities) states are rebuilt from their events at first use") }
-        // States are written with a shard's first checkpoint.
         if lines.isEmpty {
             report(
-                "every event can be read, and "
-                    + (entities == 0 ? "no states are stored yet" : "\(entities) stored states stay as they are"))
+                "every event can be read" + (entities == 0 ? "" : ", and \(entities) stored states stay as they are"))
+        }
+        if entities == 0, !StableName.isReserved(kind) {
+            report(
+                "no stored states to compare, so a change of `apply`\(hasForm ? "" : " or of a stored property") would go "
+                    + "unnoticed. Nodes store states within a minute of a command; a cluster's backup has none")
         }
         return lines
     }

@@ -36,6 +36,9 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
                 Self.groups(kind.shards.map { ($0.version ?? 0, String($0.shard.dropFirst(kind.kind.count + 1))) }))
         }
         table.print()
+        for member in kinds.flatMap(\.members) {
+            if let problem = member.problem { StandardOutput.line("node \(member.node) \(Printable.text(problem))") }
+        }
         for shard in kinds.flatMap(\.shards) {
             if let problem = shard.problem { StandardOutput.line("\(shard.shard): \(problem)") }
             for entity in shard.quarantined {

@@ -38,6 +38,11 @@ final class ParallelReplay {
         }
     }
 
+    /// Passes on the forms that have served a replica, before its entity rows.
+    func note(_ forms: ShardForms, of replica: Int64) {
+        for thread in threads { thread.submit { $0.note(forms, of: replica) } }
+    }
+
     /// Passes on an entry of an erased entity.
     func noteErased(_ replica: Int64) { for thread in threads { thread.noteErased(replica) } }
 

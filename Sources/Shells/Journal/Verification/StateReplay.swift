@@ -13,6 +13,8 @@ final class StateReplay {
     struct Result: Sendable {
         var replayed: Int64 = 0
         var problems: [String] = []
+        /// States that an application's code now computes differently.
+        var changedStates: [String] = []
         /// The reviews by kind.
         var reviews: [String: KindReview] = [:]
 
@@ -20,6 +22,7 @@ final class StateReplay {
         mutating func add(_ other: Result) {
             replayed += other.replayed
             problems += other.problems
+            changedStates += other.changedStates
             reviews.merge(other.reviews) { $0.adding($1) }
         }
     }
@@ -41,6 +44,7 @@ final class StateReplay {
         var isOpaque = false
         /// Whether entities were erased. If created again, they begin at a higher revision than 1.
         var hasErasures = false
+        var forms = ShardForms()
 
         init(_ descriptor: GroupDescriptor, _ kind: KindRuntime?, first: LogIndex, base: LogIndex) {
             name = descriptor.shardName
@@ -108,6 +112,16 @@ final class StateReplay {
     }
 
     func noteErased(_ replica: Int64) { shards[replica]?.hasErasures = true }
+
+    func note(_ forms: ShardForms, of replica: Int64) {
+        guard let shard = shards[replica], let kind = shard.kind, let newest = forms.newest else { return }
+        shard.forms = forms
+        result.reviews[kind.name]!.hasForm = true
+        result.reviews[kind.name]!.newest = max(result.reviews[kind.name]!.newest, newest.version)
+        if let other = forms.other(than: kind) {
+            result.reviews[kind.name]!.formChange = kind.form?.difference(from: other)
+        }
+    }
 
     // MARK: Events
 
@@ -196,11 +210,14 @@ final class StateReplay {
     }
 
     private func compare(_ row: EntityRow, with replayed: ReplayedEntity?, in shard: ShardReplay) {
-        let stored = row.stored()
+        var stored = row.stored()
+        let isOwn =
+            shard.kind.map { kind in stored.version.map { shard.forms.isOwn($0, kind) } ?? kind.isSteady } ?? false
+        stored.version = stored.version.map(shard.forms.version)
         let revision = stored.revision &+ UInt64(stored.unappliedCount)
         if let kind = shard.kind { result.reviews[kind.name]!.entities += 1 }
         guard let replayed else {
-            if let kind = shard.kind, shard.first > LogIndex(1), !kind.isOwn(stored), kind.upgraded(stored) == nil {
+            if let kind = shard.kind, shard.first > LogIndex(1), !isOwn, kind.upgraded(stored) == nil {
                 result.reviews[kind.name]!.stranded += 1
             }
             if shard.first == LogIndex(1), !shard.isOpaque, !shard.hasErasures {
@@ -219,7 +236,6 @@ final class StateReplay {
             return
         }
         guard let kind = shard.kind, !stored.isQuarantined else { return }
-        let isOwn = kind.isOwn(stored)
         guard let state = replayed.state else {
             if !isOwn, shard.first > LogIndex(1), kind.upgraded(stored) == nil {
                 result.reviews[kind.name]!.stranded += 1
@@ -234,9 +250,10 @@ final class StateReplay {
             "\(text(row.entity)) at revision \(revision) is \(text(stored.state)), and its events make \(text(made))"
         review(stored, made, difference, isOwn: isOwn, of: kind)
         guard isOwn else { return }
-        note(
-            "\(shard.name): the state of \(difference)"
-                + (kind.isSteady ? "" : ". If the kind's code was changed: its version has to be raised"))
+        let problem = "\(shard.name): the state of \(difference)"
+        if kind.isSteady { return note(problem) }
+        guard result.changedStates.count <= Verification.problemsMax else { return }
+        result.changedStates.append(problem + ". If the kind's code was changed: its version has to be raised")
     }
 
     private func review(_ stored: StoredState, _ made: [UInt8], _ difference: String, isOwn: Bool, of kind: KindRuntime)
@@ -249,7 +266,7 @@ final class StateReplay {
             return
         }
         review.remade += 1
-        if let upgraded = kind.upgraded(stored), upgraded != made {
+        if stored.version ?? 0 < kind.version, let upgraded = kind.upgraded(stored), upgraded != made {
             review.misled += 1
             if review.misledExample == nil { review.misledExample = "\(difference); `upgrade` makes \(text(upgraded))" }
         }
@@ -299,6 +316,10 @@ public struct KindReview: Hashable, Sendable {
     /// States that the kind's `upgrade` turns into something else than their events do.
     public var misled: Int64 = 0
     public var misledExample: String?
+    /// Whether the journal records the form of the kind's state and events.
+    package var hasForm = false
+    /// How this program's form differs from that one, if both have the same version.
+    package var formChange: String?
 
     public struct UnreadableEvent: Hashable, Sendable {
         /// The name of the enum's case, such as `incremented`.
@@ -317,7 +338,7 @@ public struct KindReview: Hashable, Sendable {
 
     /// Whether deploying this program would make data unreadable or change it silently.
     public var isHarmful: Bool {
-        newest > version || !unreadable.isEmpty || undeclared > 0 || stranded > 0 || misled > 0
+        newest > version || !unreadable.isEmpty || undeclared > 0 || stranded > 0 || misled > 0 || formChange != nil
     }
 
     /// The sum of this review and one of other entities.
@@ -331,6 +352,8 @@ public struct KindReview: Hashable, Sendable {
         sum.undeclared += other.undeclared
         sum.undeclaredExample = undeclaredExample ?? other.undeclaredExample
         sum.stranded += other.stranded
+        sum.hasForm = hasForm || other.hasForm
+        sum.formChange = formChange ?? other.formChange
         sum.misled += other.misled
         sum.misledExample = misledExample ?? other.misledExample
         for event in other.unreadable {

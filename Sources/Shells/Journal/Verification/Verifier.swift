@@ -63,11 +63,14 @@ public struct Verification: Hashable, Sendable {
     public var problems: [String] = []
     /// Whether there were more problems than `problems` lists.
     public var isCut = false
+    /// The problems that a change of a kind's code cannot explain.
+    package var damage: [String] = []
 
     public static let problemsMax = 100
     public var isSound: Bool { problems.isEmpty }
 
-    mutating func note(_ problem: String) {
+    mutating func note(_ problem: String, isDamage: Bool = true) {
+        if isDamage, damage.count < Self.problemsMax { damage.append(problem) }
         if problems.count < Self.problemsMax { problems.append(problem) } else { isCut = true }
     }
 
@@ -100,6 +103,7 @@ final class Verifier {
         var last: LogPoint
         /// Set after damage, so that one problem is reported once.
         var isBroken = false
+        var forms = ShardForms()
 
         init(_ group: StoredGroup, base: LogPoint) {
             name = group.name
@@ -143,6 +147,7 @@ final class Verifier {
             found.replayed = result.replayed
             found.reviews = result.reviews.values.sorted { $0.kind < $1.kind }
             for problem in result.problems { found.note(problem) }
+            for problem in result.changedStates { found.note(problem, isDamage: false) }
         }
         return found
     }
@@ -185,9 +190,11 @@ final class Verifier {
             guard let replica = group.replica else { continue }
             found.groups += 1
             do throws(JournalError) {
-                let base = LogPoint(try reader.checkpointRow(replica).point)
+                let checkpoint = try reader.checkpointRow(replica)
+                let base = LogPoint(checkpoint.point)
                 order.append(replica)
                 let chain = Chain(group, base: base)
+                if replay != nil { chain.forms = ShardForms(meta: checkpoint.meta) }
                 chains[replica] = chain
                 if chain.isReplayed { replay?.add(replica, group, base: base.index) }
             } catch {
@@ -237,11 +244,12 @@ final class Verifier {
         _ row: Statement, _ replica: Int64, _ index: LogIndex, to replay: ParallelReplay, _ part: Part
     ) {
         // Their numbers in `JournalRow.columns`.
-        let (events, entity, first, version): (Int32, Int32, Int32, Int32) = (5, 6, 7, 17)
+        let (events, entity, first, version, metadata): (Int32, Int32, Int32, Int32, Int32) = (5, 6, 7, 17, 19)
         let isErased = row.isBlob(events) && BlankRecord(row.bytes(events)) != nil
         if isErased { return replay.noteErased(replica) }
         if row.isBlob(events) { return replay.takeOpaque(replica, index) }
         let name = row.borrowed(entity)
+        if name.isEmpty, !row.isNull(metadata) { chains[replica]?.forms.follow(metadata: row.bytes(metadata)) }
         guard !name.isEmpty, part.has(name) else { return }
         replay.take(
             replica, index, from: row.unsigned(first),
@@ -316,6 +324,7 @@ final class Verifier {
 
     private func checkState(_ part: Part) throws(JournalError) {
         for replica in order {
+            if let chain = chains[replica] { replay?.note(chain.forms, of: replica) }
             found.entities += try count(StateRows.entityColumns(reader.connection), "entities", replica) {
                 row throws(JournalError) in
                 let entity = try StateRows.entity(row, replica, path: reader.path)

@@ -1,0 +1,52 @@
+import HoldfastPrimitives
+
+/// What a program stores of a kind: the members of its state and events, with their types.
+///
+/// Programs with the same version and different forms count as two versions, as they make different states.
+package struct KindForm: Codable, Hashable, Sendable {
+    package let version: UInt32
+    /// A hash of version and members. Its highest bit is set, so that it can stand in for a version number.
+    package let id: UInt32
+    /// By path: `"state.tickets.*.note": "optional string"`, `"event.sold": "case"`.
+    private let members: [String: String]
+
+    /// The type of an enum's case, and the prefix of a type that may be missing.
+    package static let (enumCase, optional) = ("case", "optional ")
+    /// A form must fit into a log entry. Further members count for the id alone.
+    private static let membersMax = 1_024
+
+    package init(version: UInt32, members: [String: String]) {
+        let sorted = members.sorted { $0.key < $1.key }
+        let text = sorted.map { "\($0.key):\($0.value)\n" }.joined()
+        self.version = version
+        id = UInt32(truncatingIfNeeded: Checksum.xxh64(Array(text.utf8), seed: UInt64(version))) | 1 << 31
+        self.members = Dictionary(sorted.prefix(Self.membersMax).map { ($0.key, $0.value) }) { $1 }
+    }
+
+    /// The first changes from `old` to this form, in words.
+    package func difference(from old: KindForm) -> String {
+        let changes = changedPaths(from: old).map { path in
+            guard let before = old.members[path] else { return "\(path) is new" }
+            return members[path].map { "\(path) changed from \(before) to \($0)" } ?? "\(path) is missing"
+        }
+        guard !changes.isEmpty else { return "one of its many members differs" }
+        return changes.prefix(3).joined(separator: ", ") + (changes.count > 3 ? ", and \(changes.count - 3) more" : "")
+    }
+
+    /// Whether it reads all events of `old` completely: it adds only cases and optional members to them.
+    package func readsEvents(of old: KindForm) -> Bool {
+        changedPaths(from: old).allSatisfy { path in
+            guard path.hasPrefix("event") else { return true }
+            guard old.members[path] == nil, let type = members[path] else { return false }
+            return type == Self.enumCase || type.hasPrefix(Self.optional)
+        }
+    }
+
+    /// Without the paths below a changed one.
+    private func changedPaths(from old: KindForm) -> [String] {
+        let changed = Set(members.keys).union(old.members.keys).filter { members[$0] != old.members[$0] }
+        return changed.filter { path in
+            !path.indices.contains { path[$0] == "." && changed.contains(String(path[..<$0])) }
+        }.sorted()
+    }
+}

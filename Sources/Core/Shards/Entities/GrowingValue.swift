@@ -1,0 +1,138 @@
+import HoldfastEntities
+import HoldfastJSON
+
+/// Bytes of a state's JSON.
+enum StateSize {
+    /// Up to here every command checks the whole state.
+    static let small = 1 << 10
+    /// Commands cannot grow a state beyond this, as a node does nothing else while it loads one.
+    static let max = 16 << 20
+    /// Safely below the gigabyte at which SQLite refuses a row.
+    static let rowMax = 512 << 20
+
+    static func exceeded(_ bytes: Int) -> Unreadable {
+        Unreadable(reason: "it takes \(bytes) bytes as JSON, and at most \(max) fit; split it into several entities")
+    }
+}
+
+/// A state that may be large: a storable state, and the events since.
+///
+/// Successive values share one `History`, which applies events in place, so a command does not copy the state's
+/// collections. Not thread-safe: only the result of `detached` may leave the shard's thread.
+final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
+    private var history: History<E>
+    /// How many of the history's runs lead to this state.
+    private var count: Int
+
+    private init(_ history: History<E>) { (self.history, count) = (history, history.runs.count) }
+    convenience init(_ start: TypedValue<E>) { self.init(History(start)) }
+
+    private var kind: TypedKind<E> { history.start.kind }
+    private var entity: E { history.state(after: count) }
+
+    /// Leaves later events behind, such as those of a decision that was not logged.
+    private func branch() { if count < history.runs.count { history = history.prefix(count) } }
+
+    func decide(command name: String, payload: [UInt8], in context: Context) -> Decided {
+        branch()
+        do throws(Failure) {
+            // A statement of its own, so that no reference to the state is left when the events are applied.
+            let decision = try kind.decision(of: name, payload, on: entity, in: context)
+            return try kind.record(decision, of: name, on: self)
+        } catch {
+            return .failed(error)
+        }
+    }
+
+    func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8] {
+        try TypedValue(entity, of: kind).answer(query: name, payload: payload)
+    }
+
+    func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int) {
+        branch()
+        if history.eventBytes > history.eventBytesMax {
+            history.eventBytesMax = 2 * history.eventBytes
+            if let start = try? kind.verified(entity) { (history, count) = (History(start), 0) }
+        }
+        let events = try history.append(run)
+        return (GrowingValue(history), events)
+    }
+
+    func encoded() throws(Unreadable) -> [UInt8] { try kind.encode(state: entity) }
+
+    /// Checks only an excerpt of a large state; `substitute` covers what that misses. If the excerpt fails, the whole
+    /// state decides, as a type's own decoder may insist on all elements.
+    func checked(after previous: any EntityValue) throws(Unreadable) -> any EntityValue {
+        let maySkip = history.start.bytes > StateSize.small && history.start.bytes + history.eventBytes <= StateSize.max
+        if maySkip, let excerpt = try? JSON.excerpt(of: entity, changedBy: history.runs[count - 1].events),
+            (try? kind.states.decode(excerpt)) != nil
+        {
+            return self
+        }
+        let whole: TypedValue<E>
+        do { whole = try kind.verified(entity) } catch {
+            // A flaw that was missed earlier must not block the entity.
+            guard maySkip, (try? kind.states.decode(previous.encoded())) == nil else { throw error }
+            return self
+        }
+        if whole.bytes > StateSize.max, whole.bytes > (try? previous.encoded().count) ?? 0 {
+            throw StateSize.exceeded(whole.bytes)
+        }
+        return whole
+    }
+
+    func detached() -> any EntityValue {
+        // Every checkpoint passes here, which bounds the events that a later read has to catch up on.
+        history.earlier = (entity, count)
+        return GrowingValue(history.prefix(count))
+    }
+
+    func substitute() -> (state: [UInt8], events: [EventRun])? {
+        (try? history.start.encoded()).map { ($0, Array(history.runs[..<count])) }
+    }
+}
+
+/// A storable state and the events since, with the resulting state at two places.
+private final class History<E: Entity> {
+    let start: TypedValue<E>
+    private(set) var runs: [EventRun] = []
+    private(set) var eventBytes = 0
+    /// Beyond it a new history begins. That takes a check of the whole state, which so many events have paid for.
+    var eventBytesMax: Int
+    private var newest: E
+    /// Follows the committed state on demand, while an owner's proposals are ahead of it.
+    var earlier: (state: E, count: Int)
+
+    init(_ start: TypedValue<E>) {
+        self.start = start
+        eventBytesMax = 2 * (start.bytes + StateSize.small)
+        newest = start.entity
+        earlier = (start.entity, 0)
+    }
+
+    func append(_ run: EventRun) throws(Unreadable) -> Int {
+        let count = try start.kind.apply(run, to: &newest)
+        runs.append(run)
+        eventBytes += run.events.count
+        return count
+    }
+
+    func state(after count: Int) -> E {
+        guard count < runs.count else { return newest }
+        if count < earlier.count { earlier = (start.entity, 0) }
+        // `append` has read these runs before.
+        for run in runs[earlier.count..<count] { _ = try? start.kind.apply(run, to: &earlier.state) }
+        earlier.count = count
+        return earlier.state
+    }
+
+    /// A separate history of the first runs.
+    func prefix(_ count: Int) -> History {
+        let copy = History(start)
+        (copy.runs, copy.newest, copy.earlier, copy.eventBytesMax) = (runs, newest, earlier, eventBytesMax)
+        copy.newest = copy.state(after: count)
+        copy.runs.removeLast(runs.count - count)
+        copy.eventBytes = runs[count...].reduce(eventBytes) { $0 - $1.events.count }
+        return copy
+    }
+}

@@ -1,0 +1,79 @@
+package import HoldfastEntities
+import HoldfastJSON
+package import HoldfastPrimitives
+
+/// The forms of a kind that have served a shard. They tell which code made a stored state (hazard foreign-state).
+///
+/// A version's number belongs to the first form that served under it. Any other form marks its states with its id
+/// instead, so that no program takes another's states for its own.
+package struct ShardForms: Codable, Hashable, Sendable {
+    /// Nil until an owner records one, which needs format 3.
+    package private(set) var newest: KindForm?
+    private var served: [Served] = []
+    /// Whether states of several forms of one version may be stored. Concerns this replica only.
+    package fileprivate(set) var isMixed = false
+
+    private struct Served: Codable, Hashable, Sendable {
+        var version: UInt32
+        var id: UInt32
+    }
+
+    package init() {}
+
+    /// As of a checkpoint.
+    package init(meta: [UInt8]) { self = (try? ShardMeta(json: meta))?.forms ?? ShardForms() }
+
+    /// Follows a record without an entity.
+    /// - Returns: whether it activates a form.
+    @discardableResult
+    package mutating func follow(metadata: [UInt8]) -> Bool {
+        guard !metadata.isEmpty, let form = (try? JSON.decode([String: KindForm].self, from: metadata))?["form"] else {
+            return false
+        }
+        newest = form
+        if !served.contains(where: { $0.id == form.id }) { served.append(Served(version: form.version, id: form.id)) }
+        return true
+    }
+
+    /// The serving form, if the program has another one under the same version.
+    package func other(than runtime: KindRuntime) -> KindForm? {
+        guard let own = runtime.form, let newest, newest.version == own.version, newest.id != own.id else { return nil }
+        return newest
+    }
+
+    /// Whether this program's code made a state with that mark.
+    package func isOwn(_ mark: UInt32, _ runtime: KindRuntime) -> Bool {
+        guard let own = runtime.form else { return mark == runtime.version }
+        return mark == own.id || (mark == own.version && firstID(of: mark) ?? own.id == own.id)
+    }
+
+    /// The version of the code that made a state with that mark.
+    package func version(of mark: UInt32) -> UInt32 { served.first { $0.id == mark }?.version ?? mark }
+
+    fileprivate func mark(of runtime: KindRuntime) -> UInt32 {
+        guard let own = runtime.form, newest != nil, firstID(of: own.version) != own.id else { return runtime.version }
+        return own.id
+    }
+
+    fileprivate func hasRival(of own: KindForm) -> Bool {
+        served.contains { $0.version == own.version && $0.id != own.id }
+    }
+
+    private func firstID(of version: UInt32) -> UInt32? { served.first { $0.version == version }?.id }
+}
+
+extension ShardMachine {
+    /// A record that activates this program's version and form.
+    package mutating func formRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8] {
+        record(
+            wall: wall, at: instant, salt: salt, metadata: runtime.form.flatMap { try? JSON.encode(["form": $0]) } ?? []
+        )
+    }
+
+    /// Call it after a change of `runtime`, `version` or `forms`.
+    mutating func compareCode() {
+        runsServingCode = version == runtime.version && forms.other(than: runtime) == nil
+        stateMark = forms.mark(of: runtime)
+        if let own = runtime.form, forms.hasRival(of: own) { forms.isMixed = true }
+    }
+}

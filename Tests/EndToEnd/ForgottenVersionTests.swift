@@ -1,0 +1,56 @@
+import Foundation
+import HoldfastProcesses
+import Testing
+
+extension EndToEnd {
+    /// What the command line says about a kind that changed without a new version. `KindFormTests` has the rollouts.
+    @Suite struct ForgottenVersionTests {
+        @Test func `check, kinds, doctor and the log name the change`() async throws {
+            try await Stage.run { stage in
+                let program = (Stage.executable as NSString).deletingLastPathComponent + "/Baskets"
+                func run(_ arguments: [String], change: String = "", at node: ChildNode? = nil) async throws
+                    -> Stage.Result
+                {
+                    try await stage.run(arguments, at: node, environment: ["CHANGE": change], executable: program)
+                }
+                var launch = try stage.launch("node1", arguments: ["--shards", "1"])
+                launch.executable = program
+                var node = try await stage.start(launch)
+                for id in ["a", "b"] { _ = try await run(["entity", "send", "basket", id, "add", "{}"], at: node) }
+                // A node that stops writes its states.
+                _ = await node.stop()
+                node = try await stage.restart(node)
+                let backup = stage.folder + "/backup"
+                _ = try await run(["cluster", "backup", "--to", backup], at: node)
+
+                for source in [["--data", launch.data], ["--connect", node.address], ["--from", backup]] {
+                    let same = try await run(["check"] + source)
+                    #expect(same.exit == .code(0), "\(same)")
+                    let property = try await run(["check"] + source, change: "property")
+                    #expect(property.exit == .code(1), "\(property)")
+                    #expect(property.line == "basket: state.additions is new, but the version is still 1: raise it")
+                    let apply = try await run(["check"] + source, change: "apply")
+                    let (code, text): (Int32, String) =
+                        source[0] == "--from" ? (0, "no stored states to compare") : (1, "2 states would change")
+                    #expect(apply.exit == .code(code) && apply.output.contains(text), "\(apply)")
+                }
+
+                launch = try stage.launch("node2", seeds: [node.address])
+                (launch.executable, launch.environment) = (program, ["CHANGE": "property"])
+                let other = try await stage.start(launch)
+                let texts: [() async throws -> String] = [
+                    { try await run(["kinds"], at: node).output }, { try await run(["doctor"], at: node).output },
+                    { node.endOfLog(lines: 100) + other.endOfLog(lines: 100) },
+                ]
+                let end = ContinuousClock.now + .seconds(30)
+                for text in texts {
+                    while try await !text().contains("state.additions"), ContinuousClock.now < end {
+                        try await Task.sleep(for: .milliseconds(200))
+                    }
+                    let shown = try await text()
+                    #expect(shown.contains("node 2 runs “basket”") && shown.contains("state.additions"), "\(shown)")
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,169 @@
+import Foundation
+import Holdfast
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastJournal
+import HoldfastNode
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastSchemas
+import HoldfastShards
+import Testing
+
+/// Programs that differ in the form of a kind under one version number.
+@Suite(.serialized, .timeLimit(.minutes(2)))
+struct KindFormTests {
+    private struct Basket: Entity {
+        static let kind = "basket"
+        static let commands: Commands<Self> = ["add": Add<Self>.self]
+        var sum = 0
+        mutating func apply(_ event: Int) { sum += event }
+    }
+
+    /// It could read the states of `Basket`, and would count from there.
+    private struct Counting: Entity {
+        static let kind = "basket"
+        static let commands: Commands<Self> = ["add": Add<Self>.self]
+        var sum = 0
+        var additions: Int?
+        mutating func apply(_ event: Int) { (sum, additions) = (sum + event, (additions ?? 0) + 1) }
+    }
+
+    private struct Add<Target: Entity>: Command where Target.Event == Int {
+        func decide(_: Target) -> Decision<Int, Done> { Decision(1) }
+    }
+
+    private struct Shape<Member: Codable & Sendable, Event: Codable & Sendable>: Entity {
+        static var kind: String { "basket" }
+        var member: Member?
+        func apply(_: Event) {}
+    }
+
+    private let folder = NSTemporaryDirectory() + "/holdfast-\(UUID().uuidString)"
+
+    private func start(_ number: Int, _ kind: any Entity.Type, seeds: [String] = [], retaining entries: Int? = nil)
+        async throws -> Node
+    {
+        var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(number)")
+        configuration.listenAddress = "127.0.0.1:0"
+        configuration.seeds = seeds
+        configuration.engine.comparisonInterval = .milliseconds(200)
+        configuration.engine.checkpointInterval = .milliseconds(50)
+        configuration.engine.fullReportInterval = .milliseconds(200)
+        configuration.engine.retainedEntries = entries
+        let node = try await Node.start(configuration, kinds: [kind])
+        try await node.waitUntilReady()
+        return node
+    }
+
+    /// The states in a node's journal, by id.
+    private func stored(_ number: Int) throws -> [String] {
+        let reader = try JournalReader(directory: "\(folder)/\(number)")
+        defer { reader.close() }
+        return try reader.checkpoint(of: GroupID(1))?.state.entities.map {
+            String(decoding: $0.stored().state, as: UTF8.self)
+        } ?? []
+    }
+
+    private func expectSoon<Value: Equatable>(
+        _ expected: Value, at place: SourceLocation = #_sourceLocation, _ value: () async throws -> Value
+    ) async throws {
+        let end = ContinuousClock.now + .seconds(20)
+        while try await value() != expected, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }
+        let found = try await value()
+        #expect(found == expected, sourceLocation: place)
+    }
+
+    @Test func `a new property goes to one node and back, to all and back, and replicas never differ`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var nodes = [try await start(0, Basket.self)]
+        for number in 1...2 { nodes.append(try await start(number, Basket.self, seeds: [nodes[0].address])) }
+        try await nodes[0].waitFor(members: 3)
+        let baskets = try await nodes[0].entities(Basket.self, shards: 1)
+        try await nodes[0].waitUntilSettled()
+        for id in ["busy", "quiet"] { _ = try await baskets[id].send(Add()) }
+
+        var (isChanged, sum) = ([false, false, false], 1)
+        for number in [2, 2, 0, 1, 2, 0, 1, 2] {
+            isChanged[number].toggle()
+            #expect(await nodes[number].measurements()?.engine.tally.statesDiffering == 0)
+            await nodes[number].stop()
+            nodes[number] = try await start(
+                number, isChanged[number] ? Counting.self : Basket.self, seeds: [nodes[(number + 1) % 3].address])
+            let counts = isChanged.count { $0 } >= 2
+            try await expectSoon(isChanged.map { $0 != counts }) {
+                try await nodes[0].status().programs?.map {
+                    $0.kinds.contains { $0.problem?.contains("state.additions") ?? false }
+                }
+            }
+            // Also states that no caller has touched since become those of the serving form.
+            let states = [sum, 1].map { counts ? #"{"sum":\#($0),"additions":\#($0)}"# : #"{"sum":\#($0)}"# }
+            for place in 0..<3 where isChanged[place] == counts { try await expectSoon(states) { try stored(place) } }
+
+            _ = try await nodes[number].entities(Basket.self)["busy"].send(Add())
+            sum += 1
+            for node in nodes {
+                let state = try await node.entities(Counting.self)["busy"].state(consistency: .local).state
+                #expect(state.additions == (counts ? state.sum : nil))
+            }
+        }
+        for node in nodes { await node.stop() }
+    }
+
+    @Test func `a single node rebuilds its states, and refuses a form that would lose something`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var sum = 0
+        let runs: [(kind: any Entity.Type, retained: Int?, refusal: String?)] = [
+            (Basket.self, nil, nil), (Counting.self, nil, nil), (Basket.self, nil, nil),
+            (Shape<Int, String>.self, nil, "event changed from integer to string"),
+            (Counting.self, 1_000, "events are trimmed"), (Basket.self, 1_000, nil),
+        ]
+        for (kind, retained, refusal) in runs {
+            let node = try await start(0, kind, retaining: retained)
+            let basket = try await node.entities(Counting.self, shards: 1)["a"]
+            if let refusal {
+                let failure = await #expect(throws: Failure.self) {
+                    try await node.entities(Counting.self, timeout: .seconds(1))["a"].state()
+                }
+                #expect(failure?.message.contains(refusal) == true, "\(String(describing: failure))")
+            } else {
+                _ = try await basket.send(Add())
+                sum += 1
+                let state = try await basket.state().state
+                #expect(state.sum == sum && state.additions == (kind == Counting.self ? sum : nil))
+            }
+            await node.stop()
+        }
+    }
+
+    @Test func `a form has the members at any depth, whatever their order and the names of their types`() {
+        struct Old: Codable { var (seat, paid) = (0, Date()) }
+        struct Reordered: Codable { var (paid, seat) = (Date(), 0) }
+        struct New: Codable { var (seat, note) = ("", "") }
+        let old = KindForm(Shape<[UUID: [Old]], Int>.self)
+        #expect(KindForm(Shape<[UUID: [Reordered]], Int>.self) == old)
+        #expect(
+            KindForm(Shape<[UUID: [New]], Int>.self).difference(from: old)
+                == "state.member.*.*.note is new, state.member.*.*.paid is missing, state.member.*.*.seat changed from integer to string"
+        )
+        #expect(old.id == 0, "logs keep the id, so it must be the same in every release")
+    }
+
+    @Test func `events stay readable with new cases and optional members only`() {
+        enum Old: Codable { case sold(seat: Int) }
+        enum Wider: Codable { case sold(seat: Int, note: String?), returned(seat: Int) }
+        enum Stricter: Codable { case sold(seat: Int, note: String) }
+        let (old, wider) = (KindForm(Shape<Int, Old>.self), KindForm(Shape<Int, Wider>.self))
+        #expect(wider.difference(from: old) == "event.returned is new, event.sold.note is new")
+        #expect(wider.readsEvents(of: old) && !old.readsEvents(of: wider))
+        #expect(!KindForm(Shape<Int, Stricter>.self).readsEvents(of: old))
+    }
+
+    @Test func `a decoder that traps on made-up values does not end the process`() async {
+        struct Currency: Codable {
+            init(from decoder: any Decoder) throws { if try String(from: decoder).count != 3 { raise(SIGTRAP) } }
+        }
+        let kind = Shape<Currency, Int>.self
+        #expect(await KindRuntime.withForms([kind])[0].form == KindForm(kind, runsDecoders: false))
+    }
+}
