@@ -2,7 +2,7 @@ internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
@@ -152,14 +152,12 @@ extension Engine {
         note(.park(Parked(work: item.id, reason: reason)), in: replica)
     }
 
-    /// Work that a shard with a replica here still has to do, without parked items. For tests and the simulator.
-    package var unfinishedWork: String? {
-        for replica in replicas {
-            if let item = replica.shard?.allWork.first(where: { $0.parked == nil }) {
-                return "\(replica.name): \(item)"
-            }
+    /// All messages, timers and effects of this node's replicas, for the simulator.
+    package var openWork: [(kind: String, work: ShardWork)] {
+        replicas.flatMap { replica -> [(kind: String, work: ShardWork)] in
+            guard let shard = replica.shard else { return [] }
+            return shard.allWork.compactMap { ShardWork($0, shard.attempts(of: $0.id)) }.map { (replica.kind, $0) }
         }
-        return nil
     }
 
     // MARK: Notes

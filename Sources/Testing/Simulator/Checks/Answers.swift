@@ -4,6 +4,7 @@ internal import HoldfastJSON
 internal import HoldfastLinearizability
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastShards
 
 /// Checks the answers that callers get.
 extension Simulation {
@@ -81,7 +82,7 @@ extension Simulation {
         var other = operation
         other.action = .increment(by: by == 1 ? 2 : 1)
         if let load {
-            other.message = load.command(&generator)
+            other.message = load.kinds.first { $0.runtime.name == operation.kind }?.command?(&generator)
             guard other.message != operation.message else { return }
         }
         other.isConflict = true
@@ -136,7 +137,10 @@ extension Simulation {
         case .unknownKind, .backlogFull: break
         default:
             guard failure.outcome != .invalid else {
-                return fail("caller \(number) was told that its request was at fault: \(failure.failure)")
+                let drawn = operation.message.map { "\($0.name) \($0.payload.text)" } ?? "a request"
+                return fail(
+                    "the workload sent \(drawn) to \(operation.kind)/\(operation.entity.text), which the cluster "
+                        + "rejects: \(failure.failure)")
             }
         }
         // At the end of the run everything must be answered.
@@ -177,6 +181,7 @@ extension Simulation {
                 entity: operation.entity, message: message, isCommand: operation.action != .read,
                 request: operation.request,
                 invoked: operation.invoked, responded: now, outcome: outcome))
+        observations[observations.count - 1].kind = operation.kind
         mix(UInt64(observations.count))
     }
 

@@ -15,12 +15,14 @@ extension Simulation {
     private static let bound: Span = .seconds(30)
 
     func checkProgress() {
+        if let authorsMistake { return fail(authorsMistake) }
         switch phase {
         case .chaos: return endChaos()
         case .healing(let until):
             if hasRecovered { return scenario.endsWithRestart ? restartAll() : finish() }
             if now >= until {
-                return fail("no progress: \(obstacle) \(Self.bound.milliseconds / 1_000) s after the last fault")
+                return fail(
+                    endlessWork ?? "no progress: \(obstacle) \(Self.bound.milliseconds / 1_000) s after the last fault")
             }
         case .restarted(let until):
             if hasRecovered { return finish() }
@@ -85,15 +87,6 @@ extension Simulation {
             && isWrongStateCompared
             && operatorTasks.open.isEmpty && unfinishedWork == nil
             && hosts.allSatisfy { !$0.isRunning || $0.writing == nil }
-    }
-
-    /// A shard's open messages, timers and effects.
-    private var unfinishedWork: String? {
-        // Work that a removed node still has of a shard does not count.
-        for host in hosts where host.isRunning && !watch.isRemoved(host.node) {
-            if let work = host.engine?.unfinishedWork { return "node \(host.node!) has still to do \(work)," }
-        }
-        return nil
     }
 
     /// Every replica of every group has applied everything that is committed.
@@ -213,13 +206,13 @@ extension Simulation {
 
     /// Lets the author's load check what callers saw.
     private func judge(_ load: AuthorLoad) {
-        var records: [EntryRecord] = []
+        var records: [String: [EntryRecord]] = [:]
         for shard in watch.directory.shards {
             for entry in watch.log(shard.group) where entry.type == .record {
                 guard let record = try? EntryRecord(encoded: entry.payload) else {
                     return fail("entry \(entry.index) of group \(shard.group) cannot be read")
                 }
-                if !record.entity.isEmpty { records.append(record) }
+                if !record.entity.isEmpty { records[shard.kind, default: []].append(record) }
             }
         }
         if let problem = load.judge(records, observations) { fail(problem) }
@@ -274,6 +267,7 @@ extension Simulation {
         }.filter { $0.1.base.index > .zero && $0.1.base.index.rawValue <= log.count }
             .sorted { $0.1.base.index < $1.1.base.index }
         guard !written.isEmpty else { return }
+        let runtime = runtime(of: group)
         do throws(MalformedBytes) {
             var machine = try ShardMachine(runtime: runtime, settings: scenario.settings.shard, restored: .newborn)
             var tables = SimulatedDisk.Tables()

@@ -69,7 +69,7 @@ extension Simulation {
     func checkEvents(_ body: [UInt8], _ asked: Caller.HistoryQuestion, _ operation: Caller.OpenOperation, _ number: Int)
     {
         let name = operation.entity.text
-        guard let page = try? JSON.decode(EventPage.self, from: body), let group = watch.group(of: operation.entity)
+        guard let page = try? JSON.decode(EventPage.self, from: body), let group = group(of: operation)
         else {
             return fail(
                 "caller \(number) was answered to a question for events with \(body.text)")

@@ -46,7 +46,7 @@ struct CommitWatch {
         return slot < logs.count ? logs[slot].count : 0
     }
 
-    /// The group of an entity; there is only one kind.
+    /// The group of an entity of the first kind.
     func group(of entity: [UInt8]) -> GroupID? { directory.kind(kind)?.group(of: entity) }
 
     func isRemoved(_ node: NodeID?) -> Bool {

@@ -36,7 +36,7 @@ extension Simulation {
     private func mayDamage(_ host: SimulatedHost) -> Bool {
         guard let node = host.node, watch.directory.member(node)?.status != .removed, hosts.count < Network.hostsMax,
             watch.directory.membersUp.count > 3, scenario.replication != 2, !isAnyDiskDamaged,
-            !watch.directory.kinds.isEmpty || operatorTasks.open.isEmpty
+            unregisteredKind == nil || operatorTasks.open.isEmpty
         else { return false }
         let groups = [GroupID.directory] + watch.directory.shards.map(\.group)
         return groups.allSatisfy { mayLose(node, $0) }

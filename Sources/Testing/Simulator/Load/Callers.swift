@@ -35,6 +35,7 @@ struct Caller {
     }
 
     struct OpenOperation {
+        var kind: String
         var entity: [UInt8]
         var action: Operation.Action
         /// The command or query of an application's load.
@@ -147,11 +148,9 @@ extension Simulation {
         required: Caller.RequiredOperation? = nil
     ) {
         var operation = Caller.OpenOperation(
-            entity: entity, action: action, request: nil, required: required, invoked: now)
+            kind: runtime.name, entity: entity, action: action, request: nil, required: required, invoked: now)
         operation.history = history
-        if let load, history == nil {
-            operation.message = action == .read ? load.query(&generator) : load.command(&generator)
-        }
+        load?.draw(&operation, using: &generator)
         if case .increment = action, !callers[number].usesSession {
             callers[number].keys += 1
             operation.request = .key(Array("caller-\(number)-\(callers[number].keys)".utf8))
@@ -176,7 +175,7 @@ extension Simulation {
     private func start(_ number: Int, _ operation: Caller.OpenOperation) {
         callers[number].operation = operation
         callers[number].operation!.invoked = now
-        call(request(for: operation), for: operation.entity, of: number, timeout: timeout(number, operation))
+        call(request(for: operation), to: group(of: operation), of: number, timeout: timeout(number, operation))
     }
 
     /// Some callers give up early. The result must then be unknown, or correctly reported as not committed.
@@ -191,18 +190,18 @@ extension Simulation {
         case .increment(let by):
             .command(
                 EntityCommand(
-                    kind: runtime.name, entity: operation.entity, name: operation.message?.name ?? "increment",
+                    kind: operation.kind, entity: operation.entity, name: operation.message?.name ?? "increment",
                     payload: operation.message?.payload ?? Array("{\"by\":\(by)}".utf8), request: operation.request))
         case .read:
             if let history = operation.history {
                 .history(
                     EntityHistory(
-                        kind: runtime.name, entity: operation.entity, after: history.after, limit: history.limit,
+                        kind: operation.kind, entity: operation.entity, after: history.after, limit: history.limit,
                         consistency: history.consistency))
             } else {
                 .query(
                     EntityQuery(
-                        kind: runtime.name, entity: operation.entity, name: operation.message?.name ?? "balance",
+                        kind: operation.kind, entity: operation.entity, name: operation.message?.name ?? "balance",
                         payload: operation.message?.payload ?? Array("{}".utf8),
                         consistency: .linearizable))
             }
@@ -224,14 +223,14 @@ extension Simulation {
         let operation = callers[number].operation!
         guard operation.action == .read || operation.attempts == 0 else { return }
         callers[number].operation!.floor = watch.values[operation.entity] ?? 0
-        guard operation.history != nil, let group = watch.group(of: operation.entity) else { return }
+        guard operation.history != nil, let group = group(of: operation) else { return }
         callers[number].operation!.history!.committed = LogIndex(UInt64(watch.count(group)))
     }
 
     /// Records the end of the log of the group's leader when an attempt is sent.
     private func observeOwner(_ number: Int, _ host: SimulatedHost) {
         let operation = callers[number].operation!
-        guard let group = watch.group(of: operation.entity) else { return }
+        guard let group = group(of: operation) else { return }
         let slot = Int(group.rawValue)
         let newest = watch.newestTerm(of: group)
         for candidate in hosts where candidate.isRunning && candidate.seen.count > slot {
@@ -268,9 +267,9 @@ extension Simulation {
         perform(client: number)
     }
 
-    private func call(_ request: Request, for entity: [UInt8], of caller: Int, timeout: Span) {
+    private func call(_ request: Request, to group: GroupID?, of caller: Int, timeout: Span) {
         let number = callers[caller].client
-        let call = clients[number].table.begin(request, to: watch.group(of: entity), timeout: timeout, now: now)
+        let call = clients[number].table.begin(request, to: group, timeout: timeout, now: now)
         clients[number].callers[call] = caller
         perform(client: number)
     }

@@ -77,7 +77,7 @@ extension Simulation {
     }
 
     private func operate() {
-        if watch.directory.kinds.isEmpty, watch.directory.membersUp.count >= min(3, scenario.nodes) {
+        if unregisteredKind != nil, watch.directory.membersUp.count >= min(3, scenario.nodes) {
             operatorTasks.ask(.register(shards: scenario.shards))
         }
         for position in operatorTasks.open.indices { sendTask(position) }
@@ -113,7 +113,8 @@ extension Simulation {
                 ShardQuestion(
                     kind: runtime.name, shard: shard, topic: .activate(version: runtime.version, isDryRun: false)))
         case .register(let shards):
-            command = .registerKind(name: runtime.name, shards: shards, replication: scenario.replication)
+            command = .registerKind(
+                name: unregisteredKind ?? runtime.name, shards: shards, replication: scenario.replication)
         case .remove(let node): command = .remove(node: node)
         case .move(let group, let node): command = .move(group: group, node: node)
         case .join(let number):

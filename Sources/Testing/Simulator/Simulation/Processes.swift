@@ -145,7 +145,7 @@ extension Simulation {
 
     /// The kinds that the host's program runs.
     private func runtimes(of host: SimulatedHost) -> [KindRuntime] {
-        guard host.runsOlderCode, let older = load?.older else { return [runtime] }
+        guard host.runsOlderCode, let older = load?.older else { return allRuntimes }
         guard scenario.has(.unknownKind) else { return [older] }
         tally.note(.unknownKind)
         return []
