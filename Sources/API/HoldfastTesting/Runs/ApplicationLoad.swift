@@ -3,6 +3,7 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastShards
 internal import HoldfastSimulator
 internal import Synchronization
 
@@ -78,8 +79,8 @@ private final class CrashCallers: Sendable {
             let kind = Int.random(in: loads.indices, using: &random)
             let load = loads[kind]
             let isCommand = Int.random(in: 0..<100, using: &random) >= load.readPercent
-            let entity = Self.entity(Int.random(in: present(kind, isCommand: isCommand), using: &random))
-            guard isCommand else {
+            let entity = load.id(Int.random(in: present(kind, isCommand: isCommand), using: &random))
+            guard isCommand, let command = load.command else {
                 if let answer = await ask(load.kind, entity, load.query(&random), as: number) {
                     seen[kind].append(answer)
                 }
@@ -87,7 +88,7 @@ private final class CrashCallers: Sendable {
             }
             commands += 1
             let key = RequestID.key(Array("caller-\(number)-\(commands)".utf8))
-            let observation = await send(load.kind, entity, load.command(&random), key, as: number)
+            let observation = await send(load.kind, entity, command(&random), key, as: number)
             seen[kind].append(observation)
             if observation.outcome == .unknown { break }
         }
@@ -96,14 +97,13 @@ private final class CrashCallers: Sendable {
 
     /// The entities of a kind that are in use now.
     private func present(_ kind: Int, isCommand: Bool = false) -> Range<Int> {
+        guard loads[kind].ids.isEmpty else { return loads[kind].ids.indices }
         let first = sent.withLock { sent in
             if isCommand { sent[kind] += 1 }
             return loads[kind].commandsPerEntity.map { sent[kind] / $0 } ?? 0
         }
         return first..<first + loads[kind].entities
     }
-
-    private static func entity(_ number: Int) -> [UInt8] { Array("e\(number)".utf8) }
 
     private var now: Instant { Instant(nanoseconds: test.now) }
 
@@ -156,11 +156,11 @@ private final class CrashCallers: Sendable {
         for kind in loads.indices {
             for entity in stride(from: number, to: present(kind).upperBound, by: test.settings.callers) {
                 let answer = await ask(
-                    loads[kind].kind, Self.entity(entity), EncodedMessage(name: "", payload: []), as: number)
+                    loads[kind].kind, loads[kind].id(entity), EncodedMessage(name: "", payload: []), as: number)
                 if let answer {
                     seen[kind].append(answer)
                 } else {
-                    test.fail("\(loads[kind].kind)/e\(entity) could not be read at the end")
+                    test.fail("\(loads[kind].kind)/\(text(loads[kind].id(entity))) could not be read at the end")
                 }
             }
         }
@@ -172,23 +172,35 @@ private final class CrashCallers: Sendable {
 /// A type-erased workload, so that callers can have several.
 struct KindLoad: Sendable {
     let kind: String
-    let entities: Int
-    let commandsPerEntity: Int?
-    let readPercent: Int
-    let command: @Sendable (inout RandomGenerator) -> EncodedMessage
-    let query: @Sendable (inout RandomGenerator) -> EncodedMessage
+    let runtime: @Sendable () -> KindRuntime
+    var ids: [String] = []
+    var entities = 1
+    var commandsPerEntity: Int?
+    var readPercent = 100
+    /// Nil for a kind that only gets messages.
+    var command: AuthorLoad.Draw?
+    var query: AuthorLoad.Draw = { _ in EncodedMessage(name: "", payload: []) }
     /// Checks what callers saw against what was committed, and whether nodes also ran earlier code of the kind.
     let findings: @Sendable (_ records: [EntryRecord], _ seen: [Observation], _ hasEarlierCode: Bool) -> [String]
 
     init<E: Entity>(_ workload: Workload<E>) {
-        kind = E.kind
+        self.init(invariant: workload.invariant)
+        ids = workload.ids
         entities = workload.entities
         commandsPerEntity = workload.commandsPerEntity
         readPercent = workload.readPercent
         command = { workload.drawCommand(&$0) }
         query = { workload.drawQuery(&$0) }
+    }
+
+    init<E: Entity>(invariant: @escaping @Sendable (E) -> Bool) {
+        kind = E.kind
+        runtime = { KindRuntime(E.self) }
         findings = { records, seen, hasEarlierCode in
-            HistoryCheck(invariant: workload.invariant, hasEarlierCode: hasEarlierCode).findings(records, seen)
+            HistoryCheck(invariant: invariant, hasEarlierCode: hasEarlierCode).findings(records, seen)
         }
     }
+
+    /// The id of a crash test's entity.
+    func id(_ number: Int) -> [UInt8] { Array((ids.isEmpty ? "e\(number)" : ids[number]).utf8) }
 }

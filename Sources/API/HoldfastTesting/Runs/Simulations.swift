@@ -4,11 +4,29 @@ internal import HoldfastShards
 internal import HoldfastSimulator
 
 extension Workload {
+    /// Runs simulated clusters with this kind alone; see ``MixedWorkload/simulate(seeds:)``.
+    /// - Throws: ``BrokenRule`` for the first seed that breaks a rule, with instructions to replay it.
+    @discardableResult
+    public func simulate(seeds: ClosedRange<UInt64> = 1...100) async throws -> SimulationSummary {
+        try await MixedWorkload(self).simulate(seeds: seeds)
+    }
+
+    /// Runs one seed again, in this thread, with a line for every event.
+    /// - Throws: ``BrokenRule``
+    public func simulate(seed: UInt64, trace: @escaping (String) -> Void) throws {
+        try MixedWorkload(self).simulate(seed: seed, trace: trace)
+    }
+}
+
+extension MixedWorkload {
     /// Runs simulated clusters in one thread: the production core on simulated disks, networks and clocks, with all
     /// faults of `holdfast simulate`, and callers that do this workload. Every rule of the core is checked after every
     /// step.
     ///
-    /// A thousand runs take about a minute in a release build, and ten times that in a debug build.
+    /// A run has three to six simulated seconds of load. It ends when all messages and effects are done, and all timers
+    /// of up to 20 seconds that do not repeat. Effects succeed, fail or are given up at random, without a handler.
+    ///
+    /// A thousand runs of one kind take about a minute in a release build, and ten times that in a debug build.
     /// - Parameter seeds: one run each. The same seed gives the same run while the entity, the workload and Holdfast
     ///   are the same.
     /// - Throws: ``BrokenRule`` for the first seed that breaks a rule, with instructions to replay it.
@@ -29,10 +47,13 @@ extension Workload {
     }
 
     private func report(_ seed: UInt64, trace: ((String) -> Void)?) throws -> RunReport {
-        let kind = KindLoad(self)
-        let load = AuthorLoad(
-            runtime: KindRuntime(E.self), command: kind.command, query: kind.query,
-            judge: { records, seen in kind.findings(records, seen, false).first })
+        let kinds = loads.map { AuthorLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, query: $0.query) }
+        let load = AuthorLoad(application: kinds) { records, seen in
+            let findings = loads.flatMap { load in
+                load.findings(records[load.kind] ?? [], seen.filter { $0.kind == load.kind }, false)
+            }
+            do { return try findings.first ?? problems(CommittedHistory(records: records)).first } catch { return "\(error)" }
+        }
         let report = SeedNotice.during(BrokenRule.replay(seed)) {
             Simulation(seed: seed, load: load, trace: trace).run()
         }

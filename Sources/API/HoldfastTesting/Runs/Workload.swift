@@ -28,6 +28,11 @@ public struct Workload<E: Entity>: Sendable {
     public var query: (@Sendable (inout RandomGenerator) -> any Query<E>)?
     /// Must be true for every state of an entity, including the first one.
     public var invariant: @Sendable (E) -> Bool
+    /// The entities that callers use. Set them if commands name other entities, as a transfer does.
+    ///
+    /// If it is empty, a simulation uses the first one to four of `c0` to `c3`, and a crash test `e0`, `e1` and so on,
+    /// by ``entities`` and ``commandsPerEntity``.
+    public var ids: [String] = []
     /// The percentage of queries in a crash test.
     public var readPercent = 20
     /// How many entities the callers of a crash test use at a time.
@@ -75,13 +80,15 @@ public struct Workload<E: Entity>: Sendable {
 ///     let paidIn = try history.events(of: BankAccount.self).reduce(0) { $0 + ($1.event.isDeposit && !$1.isOwn ? $1.event.cents : 0) }
 ///     return accounts.reduce(0) { $0 + $1.balance } == paidIn ? [] : ["money was lost or made"]
 /// }
+/// try await bank.simulate(seeds: 1...100)
 /// try await bank.crashTest(program: builtProgram("bank"), for: .seconds(10))
 /// ```
 ///
 /// Each kind's ``Workload`` is checked like a single one. The common invariant is checked at the end, once every
-/// message has been delivered, every timer of less than a minute has fired, and every effect has been performed.
+/// message has been delivered, every effect has been performed, and every short timer that does not repeat has fired:
+/// up to 20 seconds in a simulation, and less than a minute in a crash test.
 public struct MixedWorkload: Sendable {
-    let loads: [KindLoad]
+    private(set) var loads: [KindLoad]
     let problems: @Sendable (CommittedHistory) throws -> [String]
 
     /// - Parameters:
@@ -99,6 +106,17 @@ public struct MixedWorkload: Sendable {
             "a mixed workload has one workload for each of its kinds")
         self.loads = loads
         self.problems = problems
+    }
+
+    /// Adds a kind that gets messages from other entities, but no commands from callers.
+    /// - Parameters:
+    ///   - kind: one that has no workload here.
+    ///   - invariant: must be true for every state.
+    public func including<E: Entity>(_ kind: E.Type, invariant: @escaping @Sendable (E) -> Bool = { _ in true }) -> MixedWorkload {
+        precondition(!loads.contains { $0.kind == E.kind }, "the mixed workload has “\(E.kind)” already")
+        var workload = self
+        workload.loads.append(KindLoad(invariant: invariant))
+        return workload
     }
 }
 
