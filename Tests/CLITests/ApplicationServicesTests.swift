@@ -39,7 +39,10 @@ import Testing
     }
 
     /// Runs a node with `services` beside it until it ends.
-    private func run(_ services: @escaping @Sendable (Node, ServiceGroup) async throws -> [any Service]) async throws {
+    private func run(
+        _ services: @escaping @Sendable (Node, ServiceGroup) async throws -> [any Service],
+        started: @escaping @Sendable () -> Void = {}
+    ) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("companions-\(UUID().uuidString)")
             .path
         defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -58,6 +61,11 @@ import Testing
                     .init(service: companions, failureTerminationBehavior: .gracefullyShutdownGroup),
                 ], logger: .silent))
         box.withLock { $0 = group }
+        let waiting = Task {
+            try await companions.waitUntilStarted()
+            started()
+        }
+        defer { waiting.cancel() }
         try await group.run()
     }
 
@@ -71,6 +79,21 @@ import Testing
             return [Teller(counters: try await node.entities(Counter.self), balances: balances)]
         }
         #expect(balances.all == [1, 2])
+    }
+
+    @Test func `the node is ready only after its services have been made`() async throws {
+        let steps = Mutexed()
+        try await run { node, group in
+            steps.append(try await node.entities(Counter.self)["a"].send(Counter.Increment(by: 1)).reply)
+            Task {
+                while steps.all.count < 2 { try await Task.sleep(for: .milliseconds(10)) }
+                await group.triggerGracefulShutdown()
+            }
+            return []
+        } started: {
+            steps.append(2)
+        }
+        #expect(steps.all == [1, 2])
     }
 
     @Test func `a service that does not end is cancelled, and the node ends in order`() async throws {

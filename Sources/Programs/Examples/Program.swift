@@ -8,7 +8,7 @@ struct Program {
         await HoldfastProgram(
             name: "holdfast-examples",
             kinds: [BankAccount.self, ShoppingCart.self, RateLimiter.self, Order.self, Lease.self], effects: effects,
-            readModels: readModels
+            readModels: readModels, routes: routes
         ).with([DemoCommand.self, CrashTestCommand.self]).run()
     }
 }

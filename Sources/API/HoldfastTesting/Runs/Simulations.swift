@@ -47,12 +47,16 @@ extension MixedWorkload {
     }
 
     private func report(_ seed: UInt64, trace: ((String) -> Void)?) throws -> RunReport {
-        let kinds = loads.map { AuthorLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, query: $0.query) }
+        let kinds = loads.map {
+            AuthorLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, query: $0.query)
+        }
         let load = AuthorLoad(application: kinds) { records, seen in
             let findings = loads.flatMap { load in
                 load.findings(records[load.kind] ?? [], seen.filter { $0.kind == load.kind }, false)
             }
-            do { return try findings.first ?? problems(CommittedHistory(records: records)).first } catch { return "\(error)" }
+            do { return try findings.first ?? problems(CommittedHistory(records: records)).first } catch {
+                return "\(error)"
+            }
         }
         let report = SeedNotice.during(BrokenRule.replay(seed)) {
             Simulation(seed: seed, load: load, trace: trace).run()

@@ -112,7 +112,9 @@ public struct MixedWorkload: Sendable {
     /// - Parameters:
     ///   - kind: one that has no workload here.
     ///   - invariant: must be true for every state.
-    public func including<E: Entity>(_ kind: E.Type, invariant: @escaping @Sendable (E) -> Bool = { _ in true }) -> MixedWorkload {
+    public func including<E: Entity>(_ kind: E.Type, invariant: @escaping @Sendable (E) -> Bool = { _ in true })
+        -> MixedWorkload
+    {
         precondition(!loads.contains { $0.kind == E.kind }, "the mixed workload has “\(E.kind)” already")
         var workload = self
         workload.loads.append(KindLoad(invariant: invariant))

@@ -34,6 +34,8 @@ public struct EntityFlaw: Error, Hashable, Sendable, CustomStringConvertible {
 
         /// The message is missing in the entity's `commands` or `queries`, so it could not be sent.
         public static let listed = Rule("listed", "a command or query must be listed by its entity")
+        /// Only entities may send an `InternalCommand`, and only the entity itself an `OwnCommand`.
+        public static let sender = Rule("sender", "a command must come from a sender that it allows")
         /// Encoding and decoding must give the same value, within the limits of size.
         public static let coding = Rule("coding", "what is stored and sent must come back the same")
         /// A decision or answer must depend on the state and the message alone.

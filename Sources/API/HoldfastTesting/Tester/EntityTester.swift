@@ -1,5 +1,6 @@
 public import HoldfastEntities
 internal import HoldfastJSON
+internal import Synchronization
 
 /// Tests an entity in memory, and checks with every command what production relies on.
 ///
@@ -21,8 +22,7 @@ internal import HoldfastJSON
 /// let (alice, bob) = (EntityTester<BankAccount>(), EntityTester<BankAccount>())
 /// try alice.send(BankAccount.Deposit(cents: 500))
 /// try alice.send(BankAccount.Transfer(to: "bob", cents: 20))
-/// let message = alice.messages[0]
-/// try alice.answer(message, isTaken: try bob.receive(message))
+/// try alice.deliver(alice.messages[0], to: bob)
 /// #expect(alice.state.inFlight == 0 && bob.state.balance == 20)
 /// ```
 public final class EntityTester<E: Entity> {
@@ -32,7 +32,8 @@ public final class EntityTester<E: Entity> {
     public private(set) var events: [E.Event] = []
     /// The events of the newest command; empty after a refusal.
     public private(set) var newestEvents: [E.Event] = []
-    /// The context of decisions, with the entity's id and the time. Set `now` to advance the time.
+    /// The context of decisions, with the id `tester`. Set `now` to advance the time, and `caller` to send as a token,
+    /// or as another kind: `order/`.
     public var context = Context(id: "tester")
     /// Unanswered commands to other entities, oldest first; see ``answer(_:isTaken:after:)``.
     public private(set) var messages: [SentMessage] = []
@@ -110,6 +111,10 @@ public final class EntityTester<E: Entity> {
     public func send<C: Command<E>>(_ command: C) throws -> C.Reply {
         newestEvents = []
         let arrived = try coding.transported(command)
+        let (name, isMessage) = (E.commands.name(of: C.self) ?? "", context.caller?.last == "/")
+        if let denial = C.denial(named: name, isOwn: context.isOwn, isMessage: isMessage) {
+            throw EntityFlaw(.sender, denial.message + ". Use `fire` or `deliver`, or set `context.isOwn`")
+        }
         context.revision = revision
         let context = context
         let decided = try checkDeterministic("deciding \(command)") { (state: E) throws(EntityFlaw) in
@@ -221,7 +226,19 @@ public final class EntityTester<E: Entity> {
         if let every = timer.order.every {
             armed[name] = ArmedTimer(order: timer.order, due: context.now + .milliseconds(every))
         }
-        return try decide(timer.order.command, timer.order.payload.bytes, from: nil)
+        return try decide(timer.order.command, timer.order.payload.bytes, from: nil).refusal == nil
+    }
+
+    /// Lets the receiver decide a message of this entity, and this entity decide the follow-up, which sees the reply or
+    /// refusal. To do something in between, call ``receive(_:)`` and ``answer(_:isTaken:after:)``.
+    /// - Returns: false if the receiver refused it.
+    /// - Throws: ``NothingPending``; ``EntityFlaw``; ``RefusedFollowUp``.
+    @discardableResult
+    public func deliver(_ message: SentMessage, to receiver: EntityTester<some Entity>) throws -> Bool {
+        _ = try index(of: message)
+        let isTaken = try receiver.receive(message)
+        try answer(message, isTaken: isTaken)
+        return isTaken
     }
 
     /// Lets the entity decide a message that another one sent. As in a cluster, the decision's `context.caller` is the
@@ -234,18 +251,29 @@ public final class EntityTester<E: Entity> {
             throw NothingPending(
                 description: "the message is for \(message.kind)/\(message.id), and this is a \(E.kind)")
         }
-        return try decide(message.command, Array(message.payload.utf8), from: message.senderKind)
+        let answer = try decide(message.command, Array(message.payload.utf8), from: message.senderKind)
+        message.received.value.withLock { $0 = answer }
+        return answer.refusal == nil
     }
 
-    /// Gives the sender the answer to a message, and lets it decide the follow-up.
+    /// Gives the sender the answer to a message, and lets it decide the follow-up. That sees the reply or refusal if a
+    /// tester has received the message with the same result.
     /// - Parameter delay: how long the answer takes; the time advances by it.
     /// - Throws: ``NothingPending`` for a message that was answered already; ``EntityFlaw``; ``RefusedFollowUp``.
     public func answer(_ message: SentMessage, isTaken: Bool, after delay: Duration = .milliseconds(1)) throws {
+        messages.remove(at: try index(of: message))
+        var answer: ReceivedAnswer.Value = ([], isTaken ? nil : "the receiver refused")
+        if let received = message.received.value.withLock({ $0 }), isTaken == (received.refusal == nil) {
+            answer = received
+        }
+        try follow(WorkAnswer(to: message.order, json: answer.json, refusalMessage: answer.refusal), after: delay)
+    }
+
+    private func index(of message: SentMessage) throws -> Int {
         guard let index = messages.firstIndex(of: message) else {
             throw NothingPending(description: "the message \(message.command) to \(message.id) is not on its way")
         }
-        messages.remove(at: index)
-        try follow(isTaken ? message.replied : message.refused, after: delay)
+        return index
     }
 
     /// Reports that a handler has performed an effect or given up, and lets the entity decide the follow-up.
@@ -256,27 +284,32 @@ public final class EntityTester<E: Entity> {
             throw NothingPending(description: "the effect \(effect.name) is not to be done")
         }
         effects.remove(at: index)
-        try follow(isDone ? effect.done : effect.failed, after: delay)
+        try follow(WorkAnswer(to: effect.order, refusalMessage: isDone ? nil : "the handler gave up"), after: delay)
     }
 
-    private func follow(_ followUp: FollowUp?, after delay: Duration) throws {
+    private func follow(_ answer: WorkAnswer, after delay: Duration) throws {
         context.now = context.now + delay
-        guard let followUp, try !decide(followUp.command, followUp.payload.bytes, from: nil) else { return }
+        context.answer = answer
+        defer { context.answer = nil }
+        guard let followUp = answer.followUp,
+            try decide(followUp.command, followUp.payload.bytes, from: nil).refusal != nil
+        else { return }
         throw RefusedFollowUp(command: followUp.command)
     }
 
     /// - Parameter kind: of the entity that sent the command; nil for this entity's own, which has no caller.
-    private func decide(_ name: String, _ payload: [UInt8], from kind: String?) throws -> Bool {
+    private func decide(_ name: String, _ payload: [UInt8], from kind: String?) throws -> ReceivedAnswer.Value {
         let command = try coding.command(name, payload)
         let before = (context.caller, context.isOwn)
         (context.caller, context.isOwn) = (kind.map { $0 + "/" }, kind == nil)
         defer { (context.caller, context.isOwn) = before }
-        return try accepts(command)
+        return try outcome(of: command)
     }
 
-    private func accepts<C: Command<E>>(_ command: C) throws -> Bool {
-        do { _ = try send(command) } catch is C.Refusal { return false }
-        return true
+    private func outcome<C: Command<E>>(of command: C) throws -> ReceivedAnswer.Value {
+        do { return (try JSONCoder().encode(send(command)), nil) } catch let refusal as C.Refusal {
+            return (try JSONCoder().encode(refusal), "\(refusal)")
+        }
     }
 
     /// Stores a decision's messages, timers and effects.

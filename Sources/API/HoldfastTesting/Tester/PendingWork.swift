@@ -1,5 +1,6 @@
 internal import HoldfastEntities
 internal import HoldfastJSON
+internal import Synchronization
 
 /// A command to another entity that a decision in an ``EntityTester`` sent.
 public struct SentMessage: Hashable, Sendable {
@@ -13,15 +14,26 @@ public struct SentMessage: Hashable, Sendable {
     public var payload: String
     let senderKind: String
     let number: Int
-    let replied: FollowUp?
-    let refused: FollowUp?
+    let order: Action
+    let received = ReceivedAnswer()
 
     init(_ message: EntityMessage, from senderKind: String, number: Int) {
         self.senderKind = senderKind
         (kind, id, command, payload) = (message.kind, message.id, message.command, text(message.payload.bytes))
-        (replied, refused) = (message.replied, message.refused)
+        order = .tell(message)
         self.number = number
     }
+}
+
+/// Carries the receiver's answer back to the sender's tester. All copies of a message share it, and it does not count
+/// for their equality.
+final class ReceivedAnswer: Hashable, Sendable {
+    /// The reply or refusal, and the refusal's message.
+    typealias Value = (json: [UInt8], refusal: String?)
+    let value = Mutex<Value?>(nil)
+
+    static func == (left: ReceivedAnswer, right: ReceivedAnswer) -> Bool { true }
+    func hash(into hasher: inout Hasher) {}
 }
 
 /// An effect that a decision in an ``EntityTester`` requested.
@@ -31,12 +43,11 @@ public struct RequestedEffect: Hashable, Sendable {
     /// The effect as JSON.
     public var payload: String
     let number: Int
-    let done: FollowUp?
-    let failed: FollowUp?
+    let order: Action
 
     init(_ order: EffectOrder, number: Int) {
         (name, payload) = (order.effect, text(order.payload.bytes))
-        (done, failed) = (order.done, order.failed)
+        self.order = .perform(order)
         self.number = number
     }
 }

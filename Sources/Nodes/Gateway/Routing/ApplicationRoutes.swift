@@ -169,6 +169,7 @@ extension CommandError: AnyCommandError {
         case .refused(let refusal):
             .refused("\(refusal)", json: (refusal as? any Encodable).flatMap { try? JSON.encode($0) })
         case .notCommitted(let failure): GatewayError(failure)
+        case .outcomeUnknown(let failure) where failure.code == .unfinished: GatewayError(failure)
         case .outcomeUnknown(let failure):
             .outcomeUnknown(
                 failure.message

@@ -121,7 +121,8 @@ extension ShardWork {
     fileprivate var outlastsRun: Bool { every != nil || cron != nil || due ?? since > since + 20_000 }
 
     fileprivate func summary(of kind: String) -> String {
-        "the \(type) “\(name ?? command ?? "")” of \(kind)/\(entity)" + (toKind.map { " to \($0)/\(toEntity ?? "")" } ?? "")
+        "the \(type) “\(name ?? command ?? "")” of \(kind)/\(entity)"
+            + (toKind.map { " to \($0)/\(toEntity ?? "")" } ?? "")
     }
 }
 

@@ -1,0 +1,18 @@
+import HoldfastEntities
+import Testing
+
+@Suite struct DurationTests {
+    @Test func `minutes and days are seconds, up to the ends of the range`() {
+        #expect(Duration.minutes(15) == .seconds(900) && Duration.days(-2) == .seconds(-172_800))
+        #expect(Duration.days(UInt64.max) == .seconds(Int64.max) && Duration.minutes(Int.min) == .seconds(Int64.min))
+    }
+
+    @Test func `an application's function of the same name wins`() {
+        #expect(Duration.hours(2) == .zero)
+        #expect(Duration.hours(2 as Int) == .seconds(7_200))
+    }
+}
+
+extension Duration {
+    fileprivate static func hours(_ count: Double) -> Duration { .zero }
+}
