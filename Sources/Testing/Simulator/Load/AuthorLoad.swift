@@ -34,6 +34,8 @@ public struct AuthorLoad: Sendable {
     let isApplication: Bool
     /// The code that processes run before their upgrade. During faults, some return to it.
     public var older: KindRuntime?
+    /// Whether every fourth run has bounds of messages, timers and effects that callers reach.
+    var fillsBacklogs = false
     /// The first kind, whose feed readers follow.
     public var runtime: KindRuntime { kinds[0].runtime }
 
