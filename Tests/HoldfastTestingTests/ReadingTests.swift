@@ -72,9 +72,15 @@ import Testing
             #expect(await code { try await collect(concerts[""].events()) } == .malformed)
             try await gala.erase()
             try await gala.send(Concert.Sell(count: 1))
-            #expect(await code { try await gala.state(at: 5) } == .historyTrimmed)
-            #expect(await code { try await collect(gala.events()) } == .historyTrimmed)
+            #expect(await code { try await gala.state(at: 5) } == .erased)
+            #expect(await code { try await collect(gala.events()) } == .erased)
         }
+    }
+
+    @Test(arguments: [[], [4, 5]] as [[UInt64]])
+    func `no state is rebuilt from a trimmed history`(kept: [UInt64]) async {
+        let counter = EntityCollection<Counter>(channel: TrimmedCounter(kept: kept), timeout: .seconds(1))["a"]
+        #expect(await #expect(throws: Failure.self) { try await counter.state(at: 4) }?.code == .historyTrimmed)
     }
 
     @Test func `a sequence goes on after an empty page, and throws when it is cancelled`() async throws {
@@ -85,6 +91,28 @@ import Testing
             return try await collect(pages)
         }
         await #expect(throws: CancellationError.self) { try await cancelled.value }
+    }
+}
+
+/// A cluster whose counter is at revision 5 and has only some of its events.
+private struct TrimmedCounter: ClusterAccess {
+    var kept: [UInt64]
+
+    func perform(_ request: Request, timeout: Duration) async -> Response {
+        guard case .history = request else {
+            let state = Array(#"{"balance":5}"#.utf8)
+            return .answered(
+                Answered(group: GroupID(1), shard: 0, index: .zero, term: .zero, revision: 5, value: state))
+        }
+        let json = JSONText(checked: Array(#"{"incremented":{"by":1}}"#.utf8))
+        let events = kept.map {
+            EntityEvent(revision: $0, index: .zero, term: .zero, event: json, requestID: nil, recordedAt: 0)
+        }
+        return .document((try? JSON.encode(EventPage(events: events, through: .zero, isLast: true))) ?? [])
+    }
+
+    func entities<E: Entity>(_ kind: E.Type, shards: Int) -> EntityCollection<E> {
+        EntityCollection(channel: self, timeout: .seconds(1))
     }
 }
 

@@ -53,7 +53,7 @@ extension Failure.Code {
     public static let revisionMismatch = Self("revision-mismatch")
     /// The expression of a list is not valid SQLite, or not allowed.
     public static let badExpression = Self("bad-expression")
-    /// An entity's events before some revision have been trimmed or erased.
+    /// An entity's events before some revision have been trimmed.
     public static let historyTrimmed = Self("history-trimmed")
     /// The entity has not reached that revision.
     public static let unknownRevision = Self("unknown-revision")

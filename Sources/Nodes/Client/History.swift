@@ -22,8 +22,8 @@ public struct RecordedEvent<E: Entity>: Encodable, Sendable {
 extension EntityReference {
     /// The entity's events up to now, oldest first, fetched page by page.
     ///
-    /// The sequence throws a `Failure`: `.historyTrimmed` if it would begin with a gap, `.positionOfAnotherHistory` if
-    /// the entity has not reached `revision`, `.unreadableReply` for an event that this program does not know.
+    /// The sequence throws a `Failure`: `.historyTrimmed` or `.erased` if it would begin with a gap,
+    /// `.positionOfAnotherHistory` if the entity has not reached `revision`, `.unreadableReply` for an unknown event.
     public func events(after revision: UInt64 = 0, consistency: ReadConsistency = .linearizable)
         -> some AsyncSequence<RecordedEvent<E>, any Error> & Sendable
     {
@@ -37,7 +37,7 @@ extension EntityReference {
     }
 
     /// The entity's state after so many events, rebuilt by this program's `apply`.
-    /// - Throws: `.unknownRevision` if the entity has not reached it; `.historyTrimmed` if its first events are gone.
+    /// - Throws: `.unknownRevision` if the entity has not reached it; `.historyTrimmed` or `.erased` if events are gone.
     /// - Complexity: all events up to that revision.
     public func state(at revision: UInt64) async throws(Failure) -> E {
         let now = try await state()
