@@ -23,6 +23,25 @@ import Testing
         }
     }
 
+    @Test func `a caller waits for the end of what its command began, and again under the same key`() async throws {
+        let printer = Printer()
+        try await GatewayStage.runNode(effects: printer.handlers) { address in
+            func print(wait: String) async throws -> HTTPAnswer {
+                try await HTTPAnswer.to(
+                    "POST", "/v1/entities/note/a/print?wait=\(wait)", headers: ["Idempotency-Key": "once"], body: "{}", at: address)
+            }
+            for wait in ["61", "-1", "5s", ""] { #expect(try await print(wait: wait).errorCode == "malformed") }
+            let parked = try await print(wait: "60")
+            #expect(parked.status == 202 && parked.body.contains("waits for an operator; `outbox list` shows it as note/"))
+            #expect(try parked.json["reply"] == true && parked.json["unfinished"] != nil)
+            printer.bringPaper()
+            _ = try await HTTPAnswer.to("POST", "/v1/outbox/retry", body: #"{"all":true}"#, at: address)
+            let finished = try await print(wait: "60")
+            #expect(finished.status == 200 && printer.printed == ["a"])
+            #expect(try finished.json["receipt"] == parked.json["receipt"])
+        }
+    }
+
     @Test func `what waits for a person is tried again together, by kind or handler or all of it`() async throws {
         let printer = Printer()
         try await GatewayStage.runNode(effects: printer.handlers) { address in

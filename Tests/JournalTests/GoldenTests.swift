@@ -9,7 +9,7 @@ import Testing
 
 /// Files written by released versions. Later versions must read them, and this version must write the same rows.
 ///
-/// A golden file is created once, with `HOLDFAST_WRITE_GOLDEN` set, and never changed.
+/// A golden file is created once, with `HOLDFAST_WRITE_GOLDEN` set to its version, and never changed.
 @Suite struct GoldenTests {
     private static func golden(_ version: Int) -> URL {
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent(
@@ -17,7 +17,7 @@ import Testing
     }
 
     /// Writes the same journal every time, including its UUIDs.
-    private func make(_ folder: Folder) throws {
+    private func make(_ folder: Folder, version: Int) throws {
         var options = JournalOptions()
         options.fileID = UniqueID(high: 0x1111_2222_3333_4444, low: 0x8555_6666_7777_8888)
         options.process = UniqueID(high: 0x2222_3333_4444_4555, low: 0x8666_7777_8888_9999)
@@ -65,6 +65,7 @@ import Testing
                 reply: refused)
         ]
         (state.forgottenOpened, state.meta) = (4, Array("{}".utf8))
+        if version >= 7 { try state.addTimers([1, 2], total: 2) }
         try file.write(
             batch { [point, state] in
                 $0.checkpoint(group1, at: point, state)
@@ -96,30 +97,34 @@ import Testing
         "SELECT * FROM groups", "SELECT *, hex(meta) FROM checkpoints", "SELECT * FROM entities",
         "SELECT *, hex(replies) FROM sessions",
         "SELECT * FROM request_keys", "SELECT * FROM discards", "SELECT * FROM events", "SELECT * FROM entity_states",
-        "SELECT * FROM shard_status",
+        "SELECT * FROM shard_status", "SELECT * FROM work",
         "SELECT file_uuid, cluster_uuid, node, name, start_counter, next_replica, flushed_through FROM file",
         "SELECT start, process_uuid FROM starts", "SELECT * FROM peers",
         "SELECT type, name, sql FROM sqlite_schema ORDER BY name", "PRAGMA user_version", "PRAGMA application_id",
     ]
 
-    @Test func `version 6 is written as it was when it shipped`() throws {
+    @Test(arguments: 6...7) func `a version is written as it was when it shipped`(version: Int) throws {
         let (now, then) = (Folder(), Folder())
-        try make(now)
-        if ProcessInfo.processInfo.environment["HOLDFAST_WRITE_GOLDEN"] != nil {
-            try FileManager.default.copyItem(atPath: now.file, toPath: Self.golden(6).path)
+        try make(now, version: version)
+        if ProcessInfo.processInfo.environment["HOLDFAST_WRITE_GOLDEN"] == "\(version)" {
+            try FileManager.default.copyItem(atPath: now.file, toPath: Self.golden(version).path)
         }
-        try then.put([UInt8](Data(contentsOf: Self.golden(6))))
+        try then.put([UInt8](Data(contentsOf: Self.golden(version))))
+        // Release 0.2 opens files of version 6, and reports other views than its own as damage.
+        let views = "SELECT sql FROM sqlite_schema WHERE type = 'view' ORDER BY name"
+        if version == 6 { #expect(try now.rows(views) == then.rows(views)) }
         // Views may have gained columns since, but the shipped ones show the same.
         for view in try then.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
             let columns = try then.rows("SELECT '[' || name || ']' FROM pragma_table_info('\(view)')")
             let query = "SELECT \(columns.joined(separator: ", ")) FROM \(view)"
             #expect(try now.rows(query) == then.rows(query), "\(view)")
         }
+        try JournalSchema.migrate(Connection(path: then.file, access: .readWrite))
         try JournalSchema.updateViews(Connection(path: then.file, access: .readWrite))
         for table in Self.tables { #expect(try now.rows(table) == then.rows(table), "\(table)") }
     }
 
-    @Test(arguments: 1...6) func `a file of each version is looked at as it is, migrated, verified and written on`(
+    @Test(arguments: 1...7) func `a file of each version is looked at as it is, migrated, verified and written on`(
         version: Int
     ) throws {
         let folder = Folder()
@@ -128,7 +133,7 @@ import Testing
         #expect(try visitor.verify().isSound)
         visitor.close()
         // Version 4 only adds columns, so a file gets its number with the first entry that needs them.
-        #expect(try folder.rows("PRAGMA user_version") == ["\(min(version, 3))"])
+        #expect(try folder.rows("PRAGMA user_version") == ["\(version < 7 ? min(version, 3) : 7)"])
         let (file, recovery) = try JournalFile.opened(folder)
         #expect(recovery.identity.cluster == UniqueID(high: 1, low: 2))
         #expect(recovery.groups.map(\.descriptor.shardName) == ["directory", "counter/0"])
@@ -140,7 +145,8 @@ import Testing
         // Version 1 did not store how far a retired replica's log had reached.
         let promised = version == 1 ? nil : LogPosition(term: Term(9), index: LogIndex(2))
         #expect(recovery.tombstones == [Tombstone(group: GroupID(2), term: Term(9), vote: nil, promised: promised)])
-        #expect(try folder.rows("PRAGMA user_version") == ["3"])
+        #expect(try folder.rows("PRAGMA user_version") == [version < 7 ? "3" : "7"])
+        #expect(found.shard.work.map(\.id) == (version < 7 ? [] : [1, 2]))
         #expect(recovery.peers == (version < 3 ? [] : [Self.peer]))
         #expect(recovery.identity.starts.count == 2)
         // Earlier versions counted their starts but did not store the processes.

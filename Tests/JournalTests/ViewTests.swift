@@ -247,8 +247,8 @@ import Testing
         #expect(try folder.rows("SELECT shard, added FROM shard_status") == ["counter/0|7"])
         #expect(try versions.map(folder.rows) == before.versions)
         #expect(try problems() == [])
-        try folder.sql("DROP VIEW timers; CREATE VIEW timers AS SELECT 1")
-        #expect(try problems().map { $0.contains("`timers`") } == [true])
+        try folder.sql("DROP VIEW events; CREATE VIEW events AS SELECT 1")
+        #expect(try problems().map { $0.contains("`events`") } == [true])
         try JournalFile.opened(folder).0.close()
         #expect(try folder.rows(views) == before.views)
     }

@@ -6,7 +6,7 @@ extension EntityReference {
     /// A reference whose commands return only when what they began has ended, as for ``wait(for:timeout:)``.
     ///
     /// ```swift
-    /// try await orders["17"].waiting(upTo: .seconds(5)).place(cents: 500)
+    /// try await purchases["17"].waiting(upTo: .seconds(5)).place(cents: 500)
     /// ```
     /// Otherwise they throw `.outcomeUnknown` with the code `.unfinished`: the command took effect, and the rest may
     /// still happen. Send it again under its request id to wait again.

@@ -1,0 +1,143 @@
+import HoldfastJSON
+import HoldfastPrimitives
+import Testing
+
+@testable import HoldfastEntities
+@testable import HoldfastShards
+
+/// How a shard stores its work, and finds parts of it.
+@Suite struct WorkTableTests {
+    private var leader: Leader
+
+    init() throws {
+        leader = try Leader(KindRuntime(WorkTests.Till.self))
+        leader.replica.machine.beginWork(lineage: 7)
+    }
+
+    @discardableResult
+    private mutating func run(_ name: String, on entity: String = "a", work: UInt64? = nil) throws -> LogIndex {
+        var command = WorkTests.command(name, name == "pay" ? #"{"cents":5}"# : "{}", work: work)
+        command.entity = Array(entity.utf8)
+        _ = try leader.run(command)
+        return leader.log.last
+    }
+
+    private mutating func checkpoint(floor: UInt32) throws -> ShardCheckpoint {
+        _ = leader.replica.machine.beginCheckpoint(floor: floor)
+        let checkpoint = try leader.replica.finishCheckpoint()
+        let before = leader.replica.machine.allWork
+        try leader.replica.restart()
+        #expect(leader.replica.machine.allWork == before)
+        return try #require(checkpoint)
+    }
+
+    private func ids(_ filter: WorkFilter?, after: UInt64 = 0, limit: Int = 9) -> [UInt64] {
+        leader.replica.machine.workItems(filter, after: after, isParkedOnly: false, limit: limit).map(\.id)
+    }
+
+    @Test mutating func `from floor 3 on, a checkpoint has only the work that changed`() throws {
+        for entity in 1...300 { try run("later", on: "\(entity)") }
+        #expect(try checkpoint(floor: 2).work.isEmpty)
+        try run("stop", on: "1")
+        let first = try checkpoint(floor: 3)
+        #expect(first.work.count == 299 && first.meta.count < 200)
+        #expect(try ShardCheckpoint(encoded: first.encoded()).work == first.work)
+        try run("later", on: "2")
+        try run("later", on: "short")
+        try run("stop", on: "short")
+        leader.replica.machine.perform([.park(Parked(work: 9, reason: "no"))], of: [], at: .zero)
+        // A node that has just started may not know the floor yet.
+        let second = try checkpoint(floor: 2)
+        #expect(second.work.map(\.id) == [9, 301] && second.workRemoved == [2])
+        leader.replica.journal.work[5] = nil
+        #expect(throws: MalformedBytes.self) { try leader.replica.restart() }
+    }
+
+    @Test mutating func `a flow lasts through its follow-ups and a restart, apart from timers and other flows`() throws {
+        let first = WorkFilter.flow(of: "a", try run("pay"))
+        let second = WorkFilter.flow(of: "a", try run("pay"))
+        #expect(ids(first) == [1] && ids(second) == [2])
+        try run("bill", work: 1)
+        _ = try checkpoint(floor: 3)
+        #expect(ids(first) == [3])
+        try run("later", work: 3)
+        #expect(ids(first) == [] && ids(second) == [2])
+        try run("bill", work: 4)
+        #expect(ids(first) == [])
+        var follower = try Replica(KindRuntime(WorkTests.Till.self))
+        try follower.follow(leader.log)
+        #expect(follower.machine.allWork == leader.replica.machine.allWork)
+    }
+
+    @Test mutating func `below floor 3, entries name no flow, and every flow waits for their work`() throws {
+        let submission = leader.replica.machine.submit(WorkTests.command("bill"), wall: .zero, floor: 2)
+        guard case .propose(let record) = submission else { throw Unexpected("\(submission)") }
+        #expect(!String(decoding: record.payload, as: UTF8.self).contains("flow"))
+        leader.log.append(.record, record.payload)
+        try leader.commit()
+        try run("pay", work: 1)
+        #expect(ids(.flow(of: "a", LogIndex(2))) == [2] && ids(.flow(of: "b", LogIndex(2))) == [])
+    }
+
+    @Test mutating func `lists and erasures find their items`() throws {
+        for entity in ["a", "b", "c"] {
+            try run("later", on: entity)
+            try run("bill", on: entity)
+        }
+        leader.replica.machine.perform([.park(Parked(work: 3, reason: "no"))], of: [], at: .zero)
+        #expect(ids(nil, after: 1, limit: 4) == [2, 3, 4, 5] && ids(nil, after: .max) == [])
+        #expect(ids(.outbox) == [2, 3, 4, 6] && ids(.timers(of: "b")) == [3] && ids(.timers(of: "b"), after: 3) == [])
+        let pepper = UniqueID(high: 1, low: 2)
+        for entity in ["a", "b"] {
+            let hash = Erasure.hash(Array(entity.utf8), pepper)
+            let erasure = Erasure(entity: hash, pepper: pepper, revision: 2, entries: [], keys: [])
+            leader.replica.machine.perform([.erase(erasure)], of: [], at: .zero)
+            try run("stop", on: "d")
+            _ = try checkpoint(floor: 3)
+        }
+        #expect(leader.replica.journal.work.keys.sorted() == [5, 6] && ids(.timers(of: "c")) == [5])
+    }
+
+    @Test mutating func `a timer that is retried, or given back, fires again after later ones`() throws {
+        for entity in ["a", "b", "c"] { try run("later", on: entity) }
+        var machine = leader.replica.machine
+        func due(_ seconds: Int64) -> [UInt64] {
+            machine.takeWork(at: .zero + .seconds(seconds), wall: WallTime(milliseconds: seconds * 1_000)).map(\.id)
+        }
+        #expect(due(20) == [1, 2, 3])
+        machine.giveBack(2, because: "no", at: .zero + .seconds(20), first: .seconds(5), longest: .seconds(5))
+        machine.perform([.park(Parked(work: 1, reason: "no")), .retry(1)], of: [], at: .zero)
+        #expect(due(21) == [1] && due(25) == [2] && due(99) == [])
+    }
+
+    @Test func `a late message passes a session that later ones have filled`() throws {
+        var settings = ShardSettings()
+        settings.sessionRepliesMax = 2
+        var receiver = try Leader(settings: settings)
+        func message(_ number: UInt64, oldest: UInt64 = 1) -> CommandRequest {
+            var command = CommandRequest.increment("a", by: 1)
+            command.request = .session(
+                SessionRequest(client: 1, opened: SessionRequest.channelEpoch, number: number, acknowledgedBelow: oldest))
+            return command
+        }
+        for number: UInt64 in [2, 3] { _ = try receiver.run(message(number)) }
+        #expect(try receiver.send(message(4)).code == .overloaded)
+        #expect(try receiver.run(message(1))?.revision == 3)
+        #expect(try receiver.run(message(4, oldest: 4))?.revision == 4)
+    }
+
+    @Test func `a sorted map agrees with a dictionary while it grows and shrinks`() {
+        var generator = RandomGenerator(seed: 1)
+        var (map, model) = (SortedMap<Int, Int>(), [Int: Int]())
+        for step in 0..<12_000 {
+            let key = step < 300 ? step * 3 : Int.random(in: 0..<1_000, using: &generator)
+            #expect(map[key] == model[key])
+            model[key] = step < 3_000 || step.isMultiple(of: 200) ? step : nil
+            map[key] = model[key]
+            guard step.isMultiple(of: 100) else { continue }
+            #expect(map.elements(from: key).map(\.key) == model.keys.filter { $0 >= key }.sorted())
+            #expect(map.count(below: key) == model.keys.count { $0 < key })
+            #expect(map.count == model.count && map.first?.key == model.keys.min())
+        }
+    }
+}
