@@ -23,7 +23,8 @@ import Testing
             func decide(_: Relay) -> Decision<Event, Done> {
                 var decision = Decision(Event.passed)
                 for number in 0..<(hops > 0 ? width : 0) {
-                    decision = decision.tell(Relay.self, "\(number % 100)", Pass(hops: hops - 1, width: growth, growth: growth))
+                    decision = decision.tell(
+                        Relay.self, "\(number % 100)", Pass(hops: hops - 1, width: growth, growth: growth))
                 }
                 return decision
             }
@@ -58,6 +59,11 @@ import Testing
         #expect(try node.send(Relay.Pass(hops: 1, width: 10_000)) == nil)
         try node.pass(.seconds(30)) { node.backlogs.allSatisfy { $0.count == 0 } }
         #expect(node.committed == 10_001)
+    }
+
+    @Test func `a long chain of actions keeps its order`() {
+        let names = (0..<600).map(String.init)
+        #expect(names.reduce(Decision(Relay.Event.passed)) { $0.cancel($1) }.actions == names.map(Action.cancel))
     }
 
     @Test func `a decision whose messages exceed an entry fails as a whole`() throws {

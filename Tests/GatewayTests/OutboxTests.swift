@@ -28,17 +28,19 @@ import Testing
         try await GatewayStage.runNode(effects: printer.handlers) { address in
             func print(wait: String) async throws -> HTTPAnswer {
                 try await HTTPAnswer.to(
-                    "POST", "/v1/entities/note/a/print?wait=\(wait)", headers: ["Idempotency-Key": "once"], body: "{}", at: address)
+                    "POST", "/v1/entities/note/a/print?wait=\(wait)", ["Idempotency-Key: once"], body: "{}", at: address
+                )
             }
             for wait in ["61", "-1", "5s", ""] { #expect(try await print(wait: wait).errorCode == "malformed") }
             let parked = try await print(wait: "60")
-            #expect(parked.status == 202 && parked.body.contains("waits for an operator; `outbox list` shows it as note/"))
-            #expect(try parked.json["reply"] == true && parked.json["unfinished"] != nil)
+            #expect(
+                parked.status == 202 && parked.body.contains("waits for an operator; `outbox list` shows it as note/"))
+            #expect(parked.json["reply"] == true && parked.json["unfinished"] != nil)
             printer.bringPaper()
             _ = try await HTTPAnswer.to("POST", "/v1/outbox/retry", body: #"{"all":true}"#, at: address)
             let finished = try await print(wait: "60")
             #expect(finished.status == 200 && printer.printed == ["a"])
-            #expect(try finished.json["receipt"] == parked.json["receipt"])
+            #expect(finished.json["receipt"] == parked.json["receipt"])
         }
     }
 

@@ -35,7 +35,8 @@ import Testing
 }
 
 @Suite(.timeLimit(.minutes(2))) struct FlowTests {
-    @Test func `follow-ups see the answers, a handler uses the cluster, and the caller waits for the end`() async throws {
+    @Test func `follow-ups see the answers, a handler uses the cluster, and the caller waits for the end`() async throws
+    {
         var effects = EffectHandlers()
         effects.handle(Purchase.SendReceipt.self) { receipt, run, node in
             guard run.entity != "19" else { throw EffectFailure.givenUp("no address") }

@@ -53,7 +53,8 @@ import Testing
         #expect(throws: MalformedBytes.self) { try leader.replica.restart() }
     }
 
-    @Test mutating func `a flow lasts through its follow-ups and a restart, apart from timers and other flows`() throws {
+    @Test mutating func `a flow lasts through its follow-ups and a restart, apart from timers and other flows`() throws
+    {
         let first = WorkFilter.flow(of: "a", try run("pay"))
         let second = WorkFilter.flow(of: "a", try run("pay"))
         #expect(ids(first) == [1] && ids(second) == [2])
@@ -110,6 +111,12 @@ import Testing
         #expect(due(21) == [1] && due(25) == [2] && due(99) == [])
     }
 
+    @Test mutating func `after the clocks jumped ahead and back, timers wait twice as long`() throws {
+        _ = try leader.run(WorkTests.command("later"), wall: WallTime(milliseconds: 7_200_000), at: .zero)
+        #expect(leader.replica.machine.takeWork(at: .zero + .seconds(19), wall: .zero).isEmpty)
+        #expect(leader.replica.machine.takeWork(at: .zero + .seconds(20), wall: .zero).count == 1)
+    }
+
     @Test func `a late message passes a session that later ones have filled`() throws {
         var settings = ShardSettings()
         settings.sessionRepliesMax = 2
@@ -117,7 +124,8 @@ import Testing
         func message(_ number: UInt64, oldest: UInt64 = 1) -> CommandRequest {
             var command = CommandRequest.increment("a", by: 1)
             command.request = .session(
-                SessionRequest(client: 1, opened: SessionRequest.channelEpoch, number: number, acknowledgedBelow: oldest))
+                SessionRequest(
+                    client: 1, opened: SessionRequest.channelEpoch, number: number, acknowledgedBelow: oldest))
             return command
         }
         for number: UInt64 in [2, 3] { _ = try receiver.run(message(number)) }

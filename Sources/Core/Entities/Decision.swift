@@ -8,7 +8,8 @@ public struct Decision<Event, Reply> {
     /// What the caller gets.
     public var reply: Reply
     /// What is to follow: messages, timers, effects.
-    package var actions: [Action] = []
+    @inline(__always) package var actions: [Action] { chain?.all ?? [] }
+    private var chain: ActionChain?
     /// Why one of them cannot be recorded.
     package var problem: Failure?
 
@@ -154,6 +155,7 @@ extension Decision {
         adding { () throws(Failure) in
             try EntityID.validate(Array(id.utf8))
             let encoded = try command.encodedMessage()
+            if let denial = C.denial(named: encoded.name, isOwn: false, isMessage: true) { throw denial }
             var message = EntityMessage(
                 kind: C.Target.kind, id: id, command: encoded.name, payload: JSONText(checked: encoded.payload))
             try complete(&message)
@@ -192,11 +194,30 @@ extension Decision {
     /// Errors are kept and fail the whole decision later, so that an author can chain these calls without `try`.
     private func adding(_ action: () throws(Failure) -> Action) -> Decision {
         var decision = self
-        do throws(Failure) { decision.actions.append(try action()) } catch {
+        do throws(Failure) { decision.chain = ActionChain(chain, adding: try action()) } catch {
             decision.problem = decision.problem ?? error
         }
         return decision
     }
+}
+
+/// A decision's actions, in pages that its copies share. With one array, a chain of thousands of `tell` calls would copy
+/// all earlier actions at each call, and stall the node.
+private final class ActionChain: Equatable, Sendable {
+    private let earlier: ActionChain?
+    private let page: [Action]
+
+    init(_ chain: ActionChain?, adding action: Action) {
+        if let chain, chain.page.count < 256 {
+            (earlier, page) = (chain.earlier, chain.page + [action])
+        } else {
+            (earlier, page) = (chain, [action])
+        }
+    }
+
+    var all: [Action] { earlier == nil ? page : sequence(first: self) { $0.earlier }.reversed().flatMap { $0.page } }
+
+    static func == (left: ActionChain, right: ActionChain) -> Bool { left.all == right.all }
 }
 
 /// Something to do outside the cluster, such as sending a mail: a value that is recorded, and that a program's handler

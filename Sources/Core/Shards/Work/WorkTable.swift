@@ -183,7 +183,9 @@ struct WorkTable: Sendable {
             throw MalformedBytes(
                 "the checkpoint has \(rows.count) of its \(stored.rows ?? 0) messages, timers and effects")
         }
-        (next, lineage, self.pepper) = (stored.next, stored.lineage, pepper ?? .zero)
+        (next, lineage) = (stored.next, stored.lineage)
+        // A key with equal halves would give every entity the same hash.
+        self.pepper = pepper ?? UniqueID(high: 0, low: 1)
         for item in (stored.items + rows).sorted(by: { $0.id < $1.id }) { insert(item) }
         if stored.rows != nil { storedBelow = next }
     }
