@@ -1,4 +1,5 @@
 import HoldfastMacros
+import HoldfastNode
 internal import HoldfastTesting
 import Synchronization
 import Testing
