@@ -1,5 +1,6 @@
 import HoldfastMacros
 import HoldfastNode
+import HoldfastPrimitives
 internal import HoldfastTesting
 import Synchronization
 import Testing
