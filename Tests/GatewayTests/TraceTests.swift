@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import InMemoryTracing
+import Synchronization
 import Testing
 import Tracing
 
@@ -55,14 +56,14 @@ import Tracing
             _ = try await node.entities(Echo.self, shards: 1)
             nodes.append(node)
         }
-        var answers = ""
+        let answers = Mutex("")
         for node in nodes {
             try await GatewayStage.run(node) {
                 $0.tracer = tracer
             } _: { address in
-                answers += try await HTTPAnswer.to(
-                    "POST", "/v1/entities/echo/e/say", ["traceparent: \(Self.parent)"], body: "{}", at: address
-                ).body
+                let answer = try await HTTPAnswer.to(
+                    "POST", "/v1/entities/echo/e/say", ["traceparent: \(Self.parent)"], body: "{}", at: address)
+                answers.withLock { $0 += answer.body }
             }
         }
         for node in nodes { await node.stop() }
@@ -77,7 +78,7 @@ import Tracing
         #expect(tracer.memory.activeSpans.allSatisfy { $0.traceID != Self.trace })
         let forward = try #require(spans.last { $0.operationName == "forward" })
         let seen = "00-\(Self.trace)-\(forward.spanID)-01"
-        #expect(answers.contains(seen))
+        #expect(answers.withLock { $0 }.contains(seen))
         let journal = try Data(contentsOf: URL(fileURLWithPath: "\(folder)/a/journal.db"))
         #expect(journal.range(of: Data(#"{"traceparent":"\#(seen)"}"#.utf8)) != nil)
     }
@@ -122,7 +123,7 @@ private struct Echo: Entity {
 
     struct Say: Command {
         func decide(_ echo: Echo, in context: Context) -> Decision<Event, String> {
-            .persist(.said) { _ in context.traceparent ?? "" }
+            Decision(.said, reply: context.traceparent ?? "")
         }
     }
 }
