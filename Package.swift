@@ -242,11 +242,18 @@ let package = Package(
             name: "Bank", dependencies: ["HoldfastCommands", "HoldfastReadModels", "HoldfastWebhooks"],
             path: "Tests/Support/Bank/After"),
         .executableTarget(name: "Baskets", dependencies: ["HoldfastCommands"], path: "Tests/Support/Baskets"),
+        // The two versions of the tutorial's ticket shop.
+        .executableTarget(
+            name: "ShopBefore", dependencies: ["HoldfastCommands", "HoldfastMacros", "HoldfastReadModels"],
+            path: "Tests/Support/Shop/Before", packageAccess: false),
+        .executableTarget(
+            name: "Shop", dependencies: ["HoldfastCommands", "HoldfastMacros", "HoldfastReadModels"],
+            path: "Tests/Support/Shop/After", packageAccess: false),
         .testTarget(name: "SimulatorTests", dependencies: ["HoldfastSimulator"]),
         .testTarget(name: "CrashTestingTests", dependencies: ["HoldfastCrashTesting"]),
         .testTarget(name: "HoldfastTestingTests", dependencies: ["HoldfastTesting", "Holdfast"]),
         .target(name: "Venue", dependencies: ["HoldfastMacros"], path: "Tests/Support/Venue"),
-        .testTarget(name: "MacrosTests", dependencies: ["HoldfastMacros", "HoldfastTesting", "Venue"]),
+        .testTarget(name: "MacrosTests", dependencies: ["HoldfastMacros", "HoldfastTesting", "Shop", "Venue"]),
         .testTarget(
             name: "StarterTests", dependencies: ["Holdfast", "HoldfastTesting"],
             path: "Sources/Programs/Starter/Package",
@@ -261,7 +268,9 @@ let package = Package(
         .testTarget(
             name: "EndToEndTests",
             dependencies: [
-                "HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "Baskets", "FragileNode", "Transcripts",
+                "HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "Baskets", "FragileNode", "Shop",
+                "ShopBefore",
+                "Transcripts",
             ],
             path: "Tests/EndToEnd", exclude: ["Golden", "Transcripts"]),
     ]
