@@ -50,12 +50,12 @@ extension EndToEnd {
                 }
                 return held == paidIn ? [] : ["\(paidIn) cents were paid in, and the accounts hold \(held)"]
             }
-            let summary = try await bank.crashTest(programs: [builtProgram("BankBefore"), builtProgram("Bank")])
+            let summary = try await bank.crashTest(programs: ["BankBefore", builtProgram("Bank")])
             #expect(summary.replies > 0 && summary.faults["upgrade", default: 0] > 0)
         }
     }
 
-    /// The whole chapter, as an operator carries it out.
+    /// Rollouts as an operator carries them out.
     @Suite struct ChangingAnEntity {
         @Test func `accounts outlive two rollouts and the way back under load, and one customer is forgotten`()
             async throws

@@ -44,7 +44,9 @@ extension EndToEnd {
         }
 
         /// Programs in documents that have the commands of `holdfast`.
-        private static let programs: Set<String> = ["holdfast", "holdfast-examples", "bank", "Bank", "shop", "PROGRAM"]
+        private static let programs: Set<String> = [
+            "holdfast", "holdfast-examples", "bank", "Bank", "shop", "Shop", "PROGRAM",
+        ]
 
         /// The words after each program's name in a shell line, up to the next shell operator.
         private static func calls(in line: String) -> [(program: String, words: [String])] {

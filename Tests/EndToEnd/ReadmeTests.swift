@@ -15,6 +15,7 @@ extension EndToEnd {
                     set -euo pipefail
                     cd '\(folder)'
                     trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
+                    \(Self.builds(of: script))
 
                     """ + script.lines.joined(separator: "\n") + "\n"
                 try text.write(toFile: file, atomically: true, encoding: .utf8)
@@ -105,6 +106,23 @@ extension EndToEnd {
             #expect(twenty.end(in: "1000020\n201") == nil)
             #expect(twenty.end(in: "1000020\n20 a").map { "1000020\n20 a"[$0...] } == " a")
             #expect(ReadmeScript.Expectation(text: "{x").end(in: "a{x}") != nil)
+        }
+
+        /// A build takes minutes, so each call of `swift` in a tutorial yields the next program that was built with the
+        /// tests. `TutorialTests` compares their code with the article's, and `tools/try-tutorial` really builds it.
+        private static func builds(of script: ReadmeScript) -> String {
+            let tutorials = [
+                "YourFirstEntity.md": ("Bank", "BankBefore BankBefore"), "TicketShop.md": ("Shop", "ShopBefore Shop"),
+            ]
+            guard let (name, programs) = tutorials[(script.page as NSString).lastPathComponent] else { return "" }
+            return """
+                built=(\(programs)) builds=0
+                swift() {
+                    mkdir -p .build/debug
+                    ln -sf "$(command -v "${built[builds]}")" .build/debug/\(name)
+                    builds=$((builds + 1))
+                }
+                """
         }
 
         private static let taken: Int32 = 99

@@ -2,7 +2,7 @@ import Holdfast
 import HoldfastTesting
 import Testing
 
-// The entities of the article *Acting together*.
+// The entities of the article *A unique name*.
 
 /// Who has an e-mail address. The address is the entity's id, so there is one for all users, and two of them cannot
 /// both have it.
@@ -90,83 +90,6 @@ struct User: Entity {
     }
 }
 
-/// A flight, a room and a car, one after the other. If one is not to be had, those before are given back.
-struct Trip: Entity {
-    static let kind = "trip"
-    static let commands: Commands<Self> = ["book": Book.self, "got": Got.self, "missed": Missed.self]
-    static let steps = ["flight", "room", "car"]
-
-    enum Progress: String, Codable, Sendable { case new, booking, booked, failed }
-    var progress = Progress.new
-    var got: [String] = []
-
-    enum Event: Codable, Hashable, Sendable { case began, got(String), missed(String) }
-
-    mutating func apply(_ event: Event) {
-        switch event {
-        case .began: progress = .booking
-        case .got(let step):
-            got.append(step)
-            if got == Trip.steps { progress = .booked }
-        case .missed: (progress, got) = (.failed, [])
-        }
-    }
-
-    enum Denial: Error, Codable, Hashable { case begunAlready }
-
-    struct Book: Command {
-        func decide(_ trip: Trip) throws(Denial) -> Decision<Event, Done> {
-            guard trip.progress == .new else { throw .begunAlready }
-            return Decision(.began).asking(for: Trip.steps[0])
-        }
-    }
-
-    struct Got: OwnCommand {
-        var step: String
-        func decide(_ trip: Trip) -> Decision<Event, Done> {
-            let next = Trip.steps.dropFirst(trip.got.count + 1).first
-            return next.map { Decision(.got(step)).asking(for: $0) } ?? Decision(.got(step))
-        }
-    }
-
-    struct Missed: OwnCommand {
-        var step: String
-        func decide(_ trip: Trip) -> Decision<Event, Done> {
-            trip.got.reduce(Decision(.missed(step))) { $0.tell(Offer.self, $1, Offer.GiveBack()) }
-        }
-    }
-}
-
-extension Decision<Trip.Event, Done> {
-    func asking(for step: String) -> Self {
-        tell(Offer.self, step, Offer.Take(), replied: Trip.Got(step: step), refused: Trip.Missed(step: step))
-    }
-}
-
-/// So many of something that are to be had.
-struct Offer: Entity {
-    static let kind = "offer"
-    static let commands: Commands<Self> = ["take": Take.self, "giveBack": GiveBack.self]
-
-    var left = 1
-
-    enum Event: Codable, Hashable, Sendable { case taken, givenBack }
-    mutating func apply(_ event: Event) { left += event == .taken ? -1 : 1 }
-
-    struct SoldOut: Error, Codable, Hashable {}
-
-    struct Take: Command {
-        func decide(_ offer: Offer) throws(SoldOut) -> Decision<Event, Done> {
-            guard offer.left > 0 else { throw SoldOut() }
-            return Decision(.taken)
-        }
-    }
-
-    struct GiveBack: Command {
-        func decide(_: Offer) -> Decision<Event, Done> { Decision(.givenBack) }
-    }
-}
-
 @Suite struct RecipeTests {
     @Test func `an address has one owner, and is free again once he has another`() throws {
         let (ann, bob, address) = (EntityTester<User>(), EntityTester<User>(), EntityTester<Address>())
@@ -182,21 +105,5 @@ struct Offer: Entity {
         #expect(ann.messages.map(\.command) == ["release"])
         #expect(try address.receive(ann.messages[0]))
         #expect(address.state.owner == nil)
-    }
-
-    @Test(arguments: [nil, "flight", "room", "car"]) func `a trip is booked as a whole, or nothing of it`(
-        _ soldOut: String?
-    ) throws {
-        let trip = EntityTester<Trip>()
-        let offers = Dictionary(uniqueKeysWithValues: Trip.steps.map { ($0, EntityTester<Offer>()) })
-        if let soldOut { try offers[soldOut]!.send(Offer.Take()) }
-        let before = offers.mapValues(\.state.left)
-
-        try trip.send(Trip.Book())
-        while let message = trip.messages.first {
-            try trip.answer(message, isTaken: try offers[message.id]!.receive(message))
-        }
-        #expect(trip.state.progress == (soldOut == nil ? .booked : .failed))
-        #expect(offers.mapValues(\.state.left) == before.mapValues { soldOut == nil ? $0 - 1 : $0 })
     }
 }

@@ -1,90 +1,99 @@
 import Foundation
 import Testing
 
-/// Each Swift block of the tutorial must also be in a file of the examples or of their tests, so that it is compiled
-/// and run.
+/// Each Swift block of a document must also be in a test, or in a program that tests run.
 @Suite struct TutorialTests {
     private static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent()
+
+    /// What tests must do otherwise than a reader: they share programs, and use free ports and temporary folders.
+    private static let replacements = [
+        #"program: builtProgram("Bank")"#: #"program: builtProgram("holdfast-examples")"#,
+        #""Bank", kinds: [BankAccount.self])"#:
+            #""Bank", kinds: [BankAccount.self, Order.self], effects: effects, readModels: readModels)"#,
+        "async {\n        await HoldfastProgram(name: \"Bank\"": "async … await HoldfastProgram(name: \"Bank\"",
+        #"NodeConfiguration(dataDirectory: "data")"#: "configuration",
+    ]
 
     private static func text(_ path: String) throws -> String {
         try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8)
     }
 
-    /// The code of each Swift file in a folder, so that files can be renamed and merged.
-    private static func sources(in folder: String) throws -> [String] {
-        try FileManager.default.subpathsOfDirectory(atPath: root.appendingPathComponent(folder).path)
-            .filter { $0.hasSuffix(".swift") }.map { code(try text(folder + "/" + $0)) }
-    }
-
-    /// Names that differ in the first article's own package.
-    private static let names = [
-        #"builtProgram("Bank")"#: #"builtProgram("holdfast-examples")"#,
-        #"HoldfastProgram(name: "Bank", kinds: [BankAccount.self]).run()"#: """
-        HoldfastProgram(
-        name: "holdfast-examples", kinds: [BankAccount.self, ShoppingCart.self, RateLimiter.self, Order.self, Lease.self], effects: effects, readModels: readModels
-        ).with([DemoCommand.self, CrashTestCommand.self]).run()
-        """,
-    ]
-
-    /// Code without imports and line breaks, which may differ.
-    private static func code(_ text: some StringProtocol) -> String {
-        text.split(separator: "\n").map { $0.trimmingCharacters(in: .whitespaces) }
-            .filter { !$0.hasPrefix("import ") && !$0.hasPrefix("@testable import ") }
-            .map { $0.drop { $0 == "/" } }.joined(separator: "").filter { !$0.isWhitespace && $0 != "," }
-    }
-
-    private static func blocks(of language: String, in article: String) -> [String] {
-        article.components(separatedBy: "```\(language)\n").dropFirst().map {
-            String($0[..<($0.range(of: "```")?.lowerBound ?? $0.endIndex)])
+    private static func files(_ ending: String, in folders: String...) throws -> [String] {
+        try folders.flatMap { folder in
+            try FileManager.default.subpathsOfDirectory(atPath: root.appendingPathComponent(folder).path)
+                .filter { $0.hasSuffix(ending) }.map { folder + "/" + $0 }
         }
     }
 
-    /// Looks for each Swift block of an article in the files of `folders`.
-    /// - Parameter names: names that differ in the tutorial's own package.
-    private func check(_ article: String, blocks count: Int, in folders: [String], names: [String: String] = [:]) throws
-    {
-        let sources = try folders.flatMap(Self.sources)
-        let blocks = Self.blocks(of: "swift", in: try Self.text("Sources/API/Holdfast/Holdfast.docc/\(article).md"))
-        #expect(blocks.count == count)
-        for block in blocks where !block.hasPrefix("// swift-tools-version") {
-            var code = block
-            for (ours, compiled) in names { code = code.replacingOccurrences(of: ours, with: compiled) }
-            let wanted = Self.code(code)
-            #expect(sources.contains { $0.contains(wanted) }, "not compiled as it stands:\n\(block)")
+    /// Code without imports, comments, white space and commas.
+    private static func code(_ text: String) -> Data {
+        let ignored = #"(?m)^(\S+ )?import .*|(?<!\S)//.*|[\s,]"#
+        return Data(text.replacingOccurrences(of: ignored, with: "", options: .regularExpression).utf8)
+    }
+
+    private static func blocks(in page: String) throws -> [String] {
+        try text(page).components(separatedBy: "```swift\n").dropFirst().map { $0.components(separatedBy: "```")[0] }
+    }
+
+    private static func isManifest(_ block: String) -> Bool { block.contains(".package(") }
+
+    /// Whether one source has the whole block, in which `…` stands for any code.
+    private static func contains(_ sources: [Data], _ block: String) -> Bool {
+        let parts = block.components(separatedBy: "…").map(code).filter { !$0.isEmpty }
+        return sources.contains { source in
+            var start = source.startIndex
+            for part in parts {
+                guard let found = source.range(of: part, in: start..<source.endIndex) else { return false }
+                start = found.upperBound
+            }
+            return true
         }
     }
 
-    @Test func `every Swift block is in a file that is compiled`() throws {
-        try check(
-            "YourFirstEntity", blocks: 6,
-            in: ["Sources/Programs/Examples", "Tests/ExamplesTests", "Tests/EndToEnd"], names: Self.names)
-        try check("ChangingAnEntity", blocks: 6, in: ["Tests/Support/Bank/After", "Tests/EndToEnd"])
-        try check("ActingTogether", blocks: 3, in: ["Tests/ExamplesTests"])
-        try check("RunningNightly", blocks: 2, in: ["Tests/ExamplesTests"])
-        try check("WithMacros", blocks: 3, in: ["Tests/MacrosTests"])
+    @Test func `every Swift block of every document is in code that tests run`() throws {
+        // Tests/Releases is mostly compiled without being run.
+        let sources = try Self.files(".swift", in: "Tests", "Sources/Programs/Examples")
+            .filter { !$0.hasPrefix("Tests/Releases") }.map { Self.code(try Self.text($0)) }
+        var count = 0
+        for page in try ["README.md"] + Self.files(".md", in: "docs", "Sources") {
+            for block in try Self.blocks(in: page) where !Self.isManifest(block) {
+                count += 1
+                let wanted = Self.replacements.reduce(block) { $0.replacingOccurrences(of: $1.key, with: $1.value) }
+                if !Self.contains(sources, wanted) { Issue.record("no test has this code of \(page):\n\(block)") }
+            }
+        }
+        #expect(count > 20)
     }
 
-    @Test func `the entity of the README is compiled`() throws {
-        let shown = try #require(
-            Self.blocks(of: "swift", in: try Self.text("README.md")).first { $0.contains("@Entity") })
-        let compiled = try Self.sources(in: "Tests/MacrosTests").joined()
-        // Skips omitted parts, and the line that creates the node, which tests do differently.
-        for part in shown.components(separatedBy: "\n\n") where !part.contains("…") && !part.contains("Node.start") {
-            #expect(compiled.contains(Self.code(part)), "not compiled as it stands:\n\(part)")
+    @Test func `code in a comment or in another order does not count`() {
+        let sources = [Self.code("one(1, 2)\n// two()\nthree()")]
+        #expect(Self.contains(sources, "one(\n1, 2,\n)  // A remark.\n…\nthree()"))
+        #expect(!Self.contains(sources, "two()") && !Self.contains(sources, "three() … one(1, 2)"))
+    }
+
+    @Test func `every shell block of an article is marked to be run`() throws {
+        for page in try Self.files(".md", in: "Sources/API") {
+            let fences = Set(try Self.text(page).split(separator: "\n").filter { $0.hasPrefix("```") })
+            #expect(fences.isSubset(of: ["```", "```swift", "```sh runnable", "```sh continued"]), "\(page)")
         }
     }
 
-    @Test func `the manifest names products that exist`() throws {
-        let blocks = Self.blocks(
-            of: "swift", in: try Self.text("Sources/API/Holdfast/Holdfast.docc/YourFirstEntity.md"))
-        let manifest = try #require(blocks.first { $0.hasPrefix("// swift-tools-version: 6.2\n") })
-        let own = try Self.text("Package.swift")
-        let named = manifest.components(separatedBy: ".product(name: \"").dropFirst().map { $0.prefix { $0 != "\"" } }
-        #expect(Set(named) == ["Holdfast", "HoldfastCommands", "HoldfastTesting"])
-        for product in named { #expect(own.contains(".library(name: \"\(product)\"")) }
+    @Test func `the chapter has every file of the ticket shop, in fewer than 300 lines`() throws {
+        let blocks = try Self.blocks(in: "Sources/API/Holdfast/Holdfast.docc/TicketShop.md")
+        let missing = try Self.files(".swift", in: "Tests/Support/Shop").filter { !blocks.contains(try Self.text($0)) }
+        let lines = blocks.joined().count(where: \.isNewline)
+        #expect(missing == [] && lines < 300)
+    }
+
+    /// `tools/try-tutorial` builds with those of the tutorial.
+    @Test func `the manifests name products that exist, and the README names all`() throws {
+        let products = try Self.text("Package.swift").matches(of: /\.library\(name: "(\w+)"/).map(\.1)
+        let manifests = try (["README.md"] + Self.files(".md", in: "docs", "Sources")).flatMap(Self.blocks)
+            .filter(Self.isManifest)
+        let named = Set(manifests.joined().matches(of: /"(Holdfast\w*)"/).map(\.1))
+        #expect(!named.isEmpty && named.isSubset(of: products))
         let readme = try Self.text("README.md")
-        let libraries = own.components(separatedBy: ".library(name: \"").dropFirst().map { $0.prefix { $0 != "\"" } }
-        for product in libraries { #expect(readme.contains("`\(product)`"), "the README does not say what it is for") }
+        #expect(products.filter { !readme.contains("`\($0)`") } == [])
     }
 }

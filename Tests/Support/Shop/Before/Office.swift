@@ -1,0 +1,28 @@
+import Foundation
+import Holdfast
+import HoldfastMacros
+
+@Entity("office") struct Office {
+    func apply(_ event: Never) {}
+
+    @Command func open() -> Decision<Never, Done> {
+        Decision().at(cron: "0 3 * * *", in: "Europe/Berlin", as: "nightly", send: CloseBooks())
+    }
+
+    @Command("close-books") func closeBooks() -> Decision<Never, Done> { Decision().perform(Audit()) }
+}
+
+struct Audit: Effect {
+    static let name = "audit"
+
+    func write(from node: Node) async throws {
+        var (cents, seats) = (0, 0)
+        for try await wallet in try await node.entities(Wallet.self).all() { cents += wallet.state?.cents ?? 0 }
+        for try await concert in try await node.entities(Concert.self).all() { seats += concert.state?.free.count ?? 0 }
+        for try await item in try await node.entities(Ticket.self).all(where: "state->>'seat' IS NOT NULL") {
+            seats += 1
+            if let ticket = item.state, ticket.stage == .paid { cents += ticket.price }
+        }
+        try "\(cents) cents, \(seats) seats\n".write(toFile: "books.txt", atomically: true, encoding: .utf8)
+    }
+}
