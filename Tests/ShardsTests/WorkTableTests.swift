@@ -1,5 +1,6 @@
 import HoldfastJSON
 import HoldfastPrimitives
+import Synchronization
 import Testing
 
 @testable import HoldfastEntities
@@ -115,6 +116,30 @@ import Testing
         _ = try leader.run(WorkTests.command("later"), wall: WallTime(milliseconds: 7_200_000), at: .zero)
         #expect(leader.replica.machine.takeWork(at: .zero + .seconds(19), wall: .zero).isEmpty)
         #expect(leader.replica.machine.takeWork(at: .zero + .seconds(20), wall: .zero).count == 1)
+    }
+
+    private struct Probe: Entity {
+        static let kind = "probe"
+        static let commands: Commands<Self> = ["look": Look.self]
+        static let seen = Mutex<Context?>(nil)
+        func apply(_: Never) {}
+
+        struct Look: Command {
+            func decide(_: Probe, in context: Context) -> Decision<Never, Done> {
+                Probe.seen.withLock { $0 = context }
+                return .reply(Done())
+            }
+        }
+    }
+
+    @Test func `the trial of a follow-up sees the answer that may have crashed it`() throws {
+        var owner = try Leader(KindRuntime(Probe.self))
+        owner.replica.machine.beginWork(lineage: 7)
+        try owner.send(WorkTests.command("look"))
+        owner.replica.machine.keep(WorkAnswer(to: .cancel("any"), refusalMessage: "no"), of: 1)
+        owner.replica.machine.dryRun(WorkTests.command("look", work: 1))
+        let context = try #require(Probe.seen.withLock { $0 })
+        #expect(context.isOwn && context.refusalMessage == "no")
     }
 
     @Test func `a late message passes a session that later ones have filled`() throws {
