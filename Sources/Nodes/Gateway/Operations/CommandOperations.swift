@@ -78,10 +78,7 @@ private func command(_ request: APIRequest) async throws -> Answer {
             }
         }
         return Answer(type: "application/json", json(of: receipt))
-    case .refused(let json, let message):
-        var error = GatewayError(.unprocessableContent, "refused", message)
-        error.refusal = JSONText(checked: json)
-        throw error
+    case .refused(let json, let message): throw GatewayError.refused(message, json: json)
     case .notCommitted(let failure):
         // Without the kind's code, this node cannot tell a query from a command.
         guard failure.code == .unknownCommand, await !request.responder.kinds.names(of: target.kind).isRunning else {
@@ -92,7 +89,7 @@ private func command(_ request: APIRequest) async throws -> Answer {
         }
     case .outcomeUnknown(let failure):
         let advice = " (It came without an Idempotency-Key, so a retry would be a new command: read the entity first.)"
-        throw GatewayError(.gatewayTimeout, "outcome-unknown", failure.message + (key == nil ? advice : ""))
+        throw GatewayError.outcomeUnknown(failure.message + (key == nil ? advice : ""))
     }
 }
 
