@@ -7,7 +7,7 @@ import Testing
 @Suite struct RouteReadModelTests {
     @Test func `a route finds the read model of its projection, and no other`() async throws {
         let folder = try TestFolder()
-        try await folder.withNode { node, _ in
+        try await folder.withNode { (node, _) async throws in
             let projections = ["a", "b"].map { Projection($0) { _ in }.following(Counter.self) { _, _ in } }
             let models = ReadModels(projections, in: folder.path)
             let request = HTTPRoute.Request(
