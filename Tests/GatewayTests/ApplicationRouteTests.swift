@@ -23,7 +23,7 @@ import Testing
             try await request.entities(Counter.self)[request.parameter("id")]
                 .send(request.body(as: Counter.Increment.self), requestID: request.idempotencyKey).reply
         },
-        .post("/sign") { try await $0.entities(Note.self)["a"].send(Note.Sign()).reply },
+        .post("/sign") { try await $0.entities(Note.self)["a"].send($0.body(as: Note.Sign.self)).reply },
         .post("/print") { try await $0.entities(Note.self)["b"].waiting(upTo: .zero).send(Note.Print()).reply },
         .delete("/all", access: .operate) { _ in Done() },
         .patch("/twice") { request in
@@ -58,7 +58,9 @@ import Testing
             for _ in 1...2 {
                 #expect(try await ask("PUT", "/counters/c", ["Idempotency-Key: k"], body: #"{"by":4}"#).body == "4")
             }
-            #expect(try await ask("PUT", "/counters/c", body: #"{"by":4,"bye":1}"#).status == 400)
+            // Only an increment ignores unknown members.
+            #expect(try await ask("PUT", "/counters/c", body: #"{"by":4,"bye":1}"#).body == "8")
+            #expect(try await ask("POST", "/sign", body: #"{"bye":1}"#).status == 400)
             let key = ["Idempotency-Key: s"]
             let (own, builtIn) = (
                 try await ask("POST", "/sign", key), try await ask("POST", "/v1/entities/note/a/sign", key)

@@ -135,7 +135,8 @@ extension HTTPRoute {
         public var idempotencyKey: String? { header("Idempotency-Key") }
 
         /// The body, decoded from JSON. An empty one counts as `{}`.
-        /// - Throws: `.malformed`, also for a member that the type does not have.
+        /// - Throws: `.malformed`, also for a member that the type does not have,
+        ///   unless it is a command that ignores those.
         public func body<Body: Decodable>(as type: Body.Type) throws -> Body {
             let isWhole = (type as? any Command.Type)?.ignoresUnknownMembers != true
             do throws(JSONError) {
