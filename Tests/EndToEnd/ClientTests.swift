@@ -37,6 +37,8 @@ extension EndToEnd {
                 node = try await stage.start(launch)
                 let source = try await stage.run(["client", runtime.rawValue], executable: launch.executable)
                 #expect(source.exit == .code(0), "\(source.errors)")
+                let names = ["pay", "expire"].filter { source.output.contains("\"\($0)\"") }
+                #expect(names == ["pay"], "a client has no method for an own command")
                 try write(source.output, to: runtime == .python ? "bank.py" : "bank.ts")
                 try write(#"{"type": "module"}"#, to: "package.json")
             }

@@ -71,6 +71,11 @@ import Testing
         }
     }
 
+    @Test func `a decision cannot tell an own command`() {
+        let decision = Decision<Door.Event, Done>().tell(Door.self, "inner", Door.Rebolt())
+        #expect(decision.problem?.message.contains("only from the entity itself") == true)
+    }
+
     /// An older version may have sent it. Its sender gets a refusal, where `unknownCommand` would make it retry.
     @Test func `a message cannot carry an own command`() {
         var context = Context(id: "inner")
