@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastJSON
 import HoldfastNode
 import HoldfastTesting
 import Testing
@@ -6,6 +7,24 @@ import Testing
 /// Runs code that the README and the guides show.
 @Suite(.timeLimit(.minutes(1))) struct GuideTests {
     private struct Enough: Error {}
+
+    private struct Basket: Entity {
+        static let kind = "basket"
+        static let version: UInt32 = 2
+        static let upcasts: Upcasts = [
+            .rename("added", to: "itemAdded", in: 2),
+            .change("itemAdded", in: 2) { $0["quantity"] = $0["quantity"] ?? 1 },
+            .drop("viewed", in: 2),
+        ]
+
+        enum Event: Codable, Hashable { case itemAdded(quantity: Int) }
+        func apply(_ event: Event) {}
+    }
+
+    @Test func `old events are renamed, completed and dropped`() throws {
+        let basket = try EntityTester<Basket>(stored: [#"{"viewed":{}}"#, #"{"added":{}}"#], by: 1)
+        #expect(basket.events == [.itemAdded(quantity: 1)])
+    }
 
     @Test func `a node in the program's own process takes a deposit`() async throws {
         let folder = NSTemporaryDirectory() + "/holdfast-readme-\(UUID().uuidString)"
