@@ -66,7 +66,7 @@ extension Engine {
     /// - Parameter others: what only the shell can see.
     package func findProblems(adding others: [Problem]) {
         let hadProblems = !problemList.own.isEmpty
-        let found = (clusterStatus() ?? localStatus).diagnosis + diskProblems + shardProblems + others
+        let found = (clusterStatus() ?? localStatus).diagnosis + diskProblems + formProblems + shardProblems + others
         problemList.update(found, on: node, coordinator: directoryReplica?.raft.leader, now: now, wall: time)
         guard hadProblems || !problemList.own.isEmpty, let json = try? JSON.encode(problemList.own) else { return }
         for peer in peers.order where UInt32(peers[peer]?.version ?? 0) >= FormatVersion.third {
@@ -115,6 +115,11 @@ extension Engine {
         guard disk.isImpaired else { return [] }
         let (type, state): (ProblemType, String) = disk.isFull ? (.diskFull, "full") : (.diskStalled, "stalled")
         return [Problem(type, nodes: [node], "the disk of node \(node) is \(state), so it takes no new commands")]
+    }
+
+    private var formProblems: [Problem] {
+        differingForms.filter { $0.nodes.allSatisfy { $0 == node || peers.isInReach($0) } }
+            .map { Problem(.formsDiffer, nodes: $0.nodes, subject: $0.kind, $0.message) }
     }
 
     /// Each owner reports its shards. If several of a kind have the same problem, the first is the example.

@@ -1,0 +1,193 @@
+# Printed by `holdfast manual alert-rules`.
+groups:
+  - name: holdfast
+    rules:
+      - alert: HoldfastNoMajority
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="no-majority"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'shards have no majority and refuse requests'
+          runbook: 'If the nodes are restarting, wait. Otherwise start them, or repair the network. If they are lost for good, run `holdfast cluster recover`.'
+      - alert: HoldfastNoOwner
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="no-owner"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'shards have no owner'
+          runbook: 'Look for slow disks and lost connections in the logs of the nodes that have their replicas.'
+      - alert: HoldfastKindUnserved
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="kind-unserved"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'no reachable program can serve some shards of a kind'
+          runbook: 'Start programs with that kind, in the version that `holdfast kinds` shows for the shards.'
+      - alert: HoldfastDiskFull
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="disk-full"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'a disk has less free space than its reserve'
+          runbook: 'Free or add space on that disk. The node then continues by itself.'
+      - alert: HoldfastDiskStalled
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="disk-stalled"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'disk writes are stalled'
+          runbook: 'End the process that locks `journal.db`, or check the disk. If it is broken, replace the node.'
+      - alert: HoldfastBacklogFull
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="backlog-full"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'a shard refuses more timers, or more work for one receiver or handler'
+          runbook: 'Repair the receiver or handler, or make room with `holdfast outbox drop`. For timers, cancel some.'
+      - alert: HoldfastOpenFiles
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="open-files"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'the limit of open files is reached, and new connections wait'
+          runbook: 'Raise the limit (`ulimit -n`, `LimitNOFILE`) and restart the node, or close idle clients.'
+      - alert: HoldfastNodeUnreachable
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="node-unreachable"}) unless on (job, namespace) holdfast_problem_start_time_seconds{problem="no-majority"}'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a node cannot be reached'
+          runbook: 'Start the node, or repair the network. Stop no other node meanwhile. If it is lost, start a new one and run `holdfast cluster remove` for the old one.'
+      - alert: HoldfastReplicaBehind
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="replica-behind"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a replica is more than 10,000 entries behind'
+          runbook: 'Wait if the lag in `holdfast cluster shards` shrinks. Otherwise check the node''s disk and network.'
+      - alert: HoldfastDiskLow
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="disk-low"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a disk has less than 1 GiB free'
+          runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
+      - alert: HoldfastWalHeld
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="wal-held"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the write-ahead log grows because of a long read'
+          runbook: 'End the process that reads `journal.db`.'
+      - alert: HoldfastCertificateExpiring
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="certificate-expiring"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the certificate of a node or its CA expires within 14 days'
+          runbook: 'Replace its file. The node reloads it without a restart.'
+      - alert: HoldfastClocksApart
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="clocks-apart"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'clocks are more than a second apart'
+          runbook: 'Synchronize them with NTP: timers, certificates and event times depend on them.'
+      - alert: HoldfastVersionsDiffer
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="versions-differ"})'
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'nodes run different versions of Holdfast or of a kind'
+          runbook: 'Upgrade the older nodes, one at a time.'
+      - alert: HoldfastFormsDiffer
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="forms-differ"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'programs store a kind in different forms under one version number'
+          runbook: 'Raise the kind''s `version` in the changed program, or run the previous program again.'
+      - alert: HoldfastQuarantine
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="quarantine"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'entities are in quarantine'
+          runbook: '`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas differ, run `holdfast entity remake`.'
+      - alert: HoldfastWorkFailing
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="work-failing"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'messages or effects have failed three times or more'
+          runbook: 'Repair the receiver or handler; `holdfast outbox list` shows its errors. Retries continue by themselves.'
+      - alert: HoldfastWorkParked
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="work-parked"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'messages, timers or effects are parked'
+          runbook: '`holdfast outbox list --parked` says why. Fix the cause and run `holdfast outbox retry --all`, or drop them.'
+      - alert: HoldfastConsumerBehind
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="consumer-behind"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a consumer is 15 minutes behind, or 1,000 entries and 5 seconds'
+          runbook: 'Start its reader, or add readers. If nobody needs it, run `holdfast consumer delete`.'
+      - alert: HoldfastConsumerStopped
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="consumer-stopped"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a consumer cannot continue from its position'
+          runbook: 'Choose a new position with `holdfast consumer reset`, and restart its reader.'
+      - alert: HoldfastReadModelBehind
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="read-model-behind"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a read model is 15 minutes behind, or 1,000 entries and 5 seconds'
+          runbook: 'Wait if it is being built. In a rollout, upgrade the node that writes it. Otherwise check its database.'
+      - alert: HoldfastReadModelStopped
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="read-model-stopped"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a read model cannot continue'
+          runbook: 'Fix the error in the projection or its database. `projection skip` skips a failing change, and `projection rebuild` starts over.'
+      - alert: HoldfastDown
+        expr: 'max by (job, namespace) (up{job=~".*holdfast.*"}) == 0 or absent(up{job=~".*holdfast.*"})'
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus can scrape no node'
+          runbook: 'Start the nodes. If they run, check the token and CA of the scrape job, whose name must contain `holdfast`.'
+      - alert: HoldfastRequestsFailing
+        expr: 'sum by (job, namespace) (rate(holdfast_requests_failed_total{outcome!="invalid"}[2m])) > 0'
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'requests keep failing'
+          runbook: 'Run `holdfast cluster status`. If it shows no problem, look for overload in the metrics.'
+      - alert: HoldfastCertificateLastDays
+        expr: 'holdfast_tls_certificate_expiry_timestamp_seconds - time() < 2 * 86400'
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'a node''s certificate expires within two days'
+          runbook: 'Replace its file. The node reloads it without a restart.'
+      - alert: HoldfastDiskFilling
+        expr: 'predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0'
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'at this rate a disk is full within a day'
+          runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
+      - alert: HoldfastRulesMismatch
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 22 and count without (problem) (holdfast_problems{problem=~"no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|open-files|node-unreachable|replica-behind|disk-low|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 22)'
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'these rules are for another version than a node runs, and may miss problems'
+          runbook: 'Finish the upgrade, and load the rules that `holdfast manual alert-rules` prints.'
