@@ -56,7 +56,21 @@ import Testing
 
     @Test("Fields that a later version appends are passed over", arguments: messages)
     func appended(message: HandshakeMessage) throws {
-        #expect(try HandshakeMessage(message.encoded() + [1, 2, 3]) == message)
+        #expect(try HandshakeMessage(message.encoded() + [0, 0, 1, 2, 3]) == message)
+    }
+
+    @Test func `the longest lineage fits both handshakes, and a client refuses a node in its own`() throws {
+        var identity = Self.identity
+        identity.lineage = (8..<8 + UInt32(Limits.lostNodesMax)).map { NodeID($0) }
+        let welcome = Welcome(version: 2, identity: identity)
+        for message in [HandshakeMessage.hello(Hello(role: .peerMain, identity: identity)), .welcome(welcome)] {
+            #expect(try HandshakeMessage(message.encoded()) == message)
+            #expect(message.encoded().count < Frame.handshakeBytesMax - 1_024)
+        }
+        var client = Hello(role: .client, identity: .client())
+        #expect(client.mismatch(with: welcome) == nil)
+        client.identity.lineage = [NodeID(7)]
+        #expect(client.mismatch(with: welcome)?.code == .otherLineage)
     }
 
     @Test("The layout is the one that version 1 shipped with")

@@ -91,6 +91,19 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let decideBehindActivation = BrokenRules(76)
     package static let trustStates = BrokenRules(77)
 
+    // Recovery from a lost majority.
+    package static let campaignWhileFrozen = BrokenRules(110)
+    package static let keepAnyLog = BrokenRules(111)
+    package static let takeOverBeforeDurable = BrokenRules(112)
+    package static let recoverWithMajority = BrokenRules(113)
+    package static let giveUpRunningNode = BrokenRules(114)
+    package static let recoverWithoutEveryNode = BrokenRules(115)
+    package static let acceptOtherLineage = BrokenRules(116)
+    package static let forgetLineage = BrokenRules(117)
+    package static let followDirectoryWhileFrozen = BrokenRules(118)
+    package static let reuseWorkNumbers = BrokenRules(119)
+    package static let trustOldReports = BrokenRules(120)
+
     // The simulated journal.
     package static let reportBeforeFlush = BrokenRules(50)
     package static let keepTornBatch = BrokenRules(51)

@@ -32,7 +32,8 @@ extension Transport: ConnectionOwner {
             }
         case .peerMain, .peerBulk:
             if let refusal = certificateRejection(of: hello, on: connection) { return .reject(refusal) }
-            if let node = hello.identity.node, let streams = peers[node],
+            // In another lineage, the same number may belong to another node.
+            if hello.identity.lineage == identity.lineage, let node = hello.identity.node, let streams = peers[node],
                 streams.liveness.isStale(hello.identity.starts)
             {
                 return .reject(

@@ -10,11 +10,30 @@ struct AddressBook {
     private var identities: [NodeID: KnownPeer] = [:]
     /// The other members, as last reported to the shell.
     private(set) var addresses: [EngineOutputs.PeerAddress] = []
+    /// The nodes that recoveries have given up. Sorted.
+    private(set) var lineage: [NodeID] = []
     private let broken: BrokenRules
+
+    /// In the journal, a node that was given up has a start that no process can follow.
+    private static let lostStart = UInt64(Int64.max)
 
     init(_ known: [KnownPeer], broken: BrokenRules) {
         self.broken = broken
-        for peer in known where !broken.contains(.forgetPeers) { identities[peer.node] = peer }
+        for peer in known {
+            if peer.start == Self.lostStart {
+                if !broken.contains(.forgetLineage) { lineage.append(peer.node) }
+            } else if !broken.contains(.forgetPeers) {
+                identities[peer.node] = peer
+            }
+        }
+    }
+
+    /// - Returns: the row for the journal; nil if the node was given up before.
+    mutating func giveUp(_ node: NodeID) -> KnownPeer? {
+        guard !lineage.contains(node) else { return nil }
+        lineage = (lineage + [node]).sorted()
+        let address = identities.removeValue(forKey: node)?.address ?? ""
+        return KnownPeer(node: node, address: address, start: Self.lostStart, process: .zero)
     }
 
     var seenAddresses: Set<String> { Set(identities.values.map(\.address)) }
@@ -33,14 +52,15 @@ struct AddressBook {
 
     /// - Returns: false if this start of the node, or a later one, is known already.
     mutating func insert(_ peer: KnownPeer) -> Bool {
-        guard peer.start > identities[peer.node]?.start ?? 0 else { return false }
+        guard peer.start > identities[peer.node]?.start ?? 0, peer.start < Self.lostStart, !lineage.contains(peer.node)
+        else { return false }
         identities[peer.node] = peer
         return true
     }
 
     /// The nodes that `node` should stay connected to.
     func addresses(in directory: DirectoryState, for node: NodeID) -> [EngineOutputs.PeerAddress] {
-        let members = directory.members.filter { $0.id != node && $0.status != .removed }
+        let members = directory.members.filter { $0.id != node && $0.status != .removed && !lineage.contains($0.id) }
         // A new node applies the directory from its first entry on. Nodes that are not in it yet are kept: one of them
         // may be the directory's leader.
         var others: [NodeID: String] = [:]
@@ -75,11 +95,39 @@ public enum PeerRefusal: Hashable, Sendable {
     case otherFile
     /// Another process was seen at one of this node's starts: this one runs on a copy of the folder.
     case otherStart
+    /// The cluster was recovered without the node.
+    case lost
+    /// A recovery has reached only one of the two nodes so far, or each had its own.
+    case otherLineage
 }
 
 extension Engine {
-    public func refusal(of peer: NodeID, file: UniqueID, starts: StartHistory) -> PeerRefusal? {
-        addressBook.refusal(of: peer, directory?.member(peer), file: file, starts: starts)
+    /// The nodes that recoveries have given up, sorted. Every handshake names them.
+    package var lineage: [NodeID] { addressBook.lineage }
+
+    public func refusal(
+        of peer: NodeID, file: UniqueID, starts: StartHistory, lineage theirs: [NodeID] = []
+    ) -> PeerRefusal? {
+        let member = directory?.member(peer)
+        guard theirs != lineage || lineage.contains(peer), !settings.broken.contains(.acceptOtherLineage) else {
+            return addressBook.refusal(of: peer, member, file: file, starts: starts)
+        }
+        // `.lost` ends the other process, so only a committed recovery says it, and only to a node that missed it.
+        let committed = Set(directory?.lineage ?? [])
+        let isLeftOut = committed.contains(peer) || (member?.file != file && committed.count > theirs.count)
+        return isLeftOut && committed.isSuperset(of: theirs) ? .lost : .otherLineage
+    }
+
+    /// Adds nodes to the lineage, and closes the connections to them. A joining node gets them from the cluster's map.
+    package func giveUp(_ nodes: [NodeID]) {
+        for lost in nodes {
+            guard let row = addressBook.giveUp(lost) else { continue }
+            disk.batch.meet(row)
+            if peers[lost]?.isConnected == true { peerDisconnected(lost) }
+            learnPeers(addressBook.addresses)
+            // Also if they are the same, as the shell then renews its handshake.
+            outputs.peers = addressBook.addresses
+        }
     }
 
     /// All addresses that nodes of this cluster have had, this node's included.
@@ -106,7 +154,7 @@ extension Engine {
 
     /// Sets the nodes to stay connected to. The shell calls it for a joining node, which has no directory yet.
     public func learnPeers(_ addresses: [EngineOutputs.PeerAddress]) {
-        let others = addresses.filter { $0.node != node }
+        let others = addresses.filter { $0.node != node && !lineage.contains($0.node) }
         for address in others { peers.add(address.node) }
         if addressBook.update(others) { outputs.peers = others }
     }

@@ -4,9 +4,10 @@ public import HoldfastPrimitives
 extension RaftGroup {
     /// Voters campaign. So does a node whose removal is in its log and not committed, as until then nobody else may
     /// have a log that can win (thesis §4.2.2, figure 4.6); it does not count its own vote. A replica that lacks
-    /// entries of its predecessor waits.
+    /// entries of its predecessor waits, and so does a frozen one.
     var mayCampaign: Bool {
         if let promised, lastPosition < promised { return false }
+        if isFrozen, !isBroken(.campaignWhileFrozen) { return false }
         if isVoter { return true }
         return configurations.currentIndex > commit
             && configurations.configuration(at: commit).voters.contains(node)

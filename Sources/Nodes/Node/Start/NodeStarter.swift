@@ -350,6 +350,7 @@ struct NodeStarter: Sendable {
         case .founder: engine.found(name: configuration.name, address: address)
         case .joined(let map, _):
             engine.adopt(name: configuration.name)
+            engine.giveUp(map.lineage ?? [])
             engine.learnPeers(
                 map.members.filter { $0.status != .removed }.map {
                     EngineOutputs.PeerAddress(node: $0.id, address: $0.address.description)
@@ -386,9 +387,10 @@ struct NodeStarter: Sendable {
         _ core: NodeLoop, on address: NetworkAddress, _ recovery: Recovery, _ advertised: String,
         _ configuration: NodeConfiguration, _ network: TransportSettings
     ) -> EventLoopFuture<Void> {
-        let identity = Identity(
+        var identity = Identity(
             cluster: core.engine.cluster, node: core.engine.node, file: recovery.identity.file,
             starts: recovery.identity.starts, address: advertised)
+        identity.lineage = core.engine.lineage
         let transport = Transport(
             loop: core.loop, identity: identity, settings: network, delegate: core,
             logger: configuration.logger)

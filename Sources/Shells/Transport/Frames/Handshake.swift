@@ -18,6 +18,8 @@ public struct Identity: Hashable, Sendable {
     public var starts: StartHistory
     /// Where others reach the node, as `host:port`; empty for a client.
     public var address: String
+    /// The nodes that recoveries of the cluster have given up, as far as this side knows. Sorted.
+    package var lineage: [NodeID] = []
 
     public init(
         cluster: UniqueID?, node: NodeID?, file: UniqueID, starts: StartHistory, address: String
@@ -100,6 +102,9 @@ public struct Hello: Hashable, Sendable {
             let theirs = welcome.identity.node.map { "node \($0)" } ?? "not a member"
             return Rejection(.otherNode, "the node there is \(theirs), not node \(expected)")
         }
+        if let node = welcome.identity.node, identity.lineage.contains(node) {
+            return Rejection(.otherLineage, "the cluster was recovered without node \(node), which answers there")
+        }
         return nil
     }
 }
@@ -142,6 +147,8 @@ public struct Rejection: Hashable, Sendable {
         public static let otherFile = Code(rawValue: 9)
         /// The certificate does not name the node's host.
         public static let untrusted = Code(rawValue: 10)
+        /// The sides have not been through the same recoveries.
+        package static let otherLineage = Code(rawValue: 11)
 
         public var description: String {
             switch self {
@@ -155,6 +162,7 @@ public struct Rejection: Hashable, Sendable {
             case .malformed: "malformed"
             case .otherFile: "other-file"
             case .untrusted: "untrusted"
+            case .otherLineage: "other-lineage"
             default: "code \(rawValue)"
             }
         }

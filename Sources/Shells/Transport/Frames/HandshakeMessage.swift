@@ -31,11 +31,13 @@ enum HandshakeMessage: Hashable, Sendable {
             writer.write(hello.identity)
             writer.write(hello.expected?.rawValue ?? 0)
             writer.write(earlier: hello.identity.starts)
+            writer.write(lineage: hello.identity.lineage)
         case .welcome(let welcome):
             writer.write(Kind.welcome)
             writer.write(welcome.version)
             writer.write(welcome.identity)
             writer.write(earlier: welcome.identity.starts)
+            writer.write(lineage: welcome.identity.lineage)
         case .rejection(let rejection):
             writer.write(Kind.rejection)
             writer.write(rejection.code.rawValue)
@@ -54,6 +56,7 @@ enum HandshakeMessage: Hashable, Sendable {
         case Kind.welcome:
             var welcome = Welcome(version: try reader.read(), identity: try reader.readIdentity())
             try reader.readEarlier(into: &welcome.identity.starts)
+            welcome.identity.lineage = try reader.readLineage()
             self = .welcome(welcome)
         case Kind.rejection:
             let code = Rejection.Code(rawValue: try reader.read())
@@ -71,6 +74,7 @@ enum HandshakeMessage: Hashable, Sendable {
         var identity = try reader.readIdentity()
         let expected = try reader.read(UInt32.self)
         try reader.readEarlier(into: &identity.starts)
+        identity.lineage = try reader.readLineage()
         if role == .peerMain || role == .peerBulk, identity.node == nil || identity.cluster == nil {
             throw MalformedBytes("a peer's handshake names no node or no cluster")
         }
@@ -103,6 +107,13 @@ extension ByteWriter {
         write(UInt8(earlier.count))
         for process in earlier { write(process) }
     }
+
+    /// Nothing before the cluster's first recovery.
+    fileprivate mutating func write(lineage: [NodeID]) {
+        guard !lineage.isEmpty else { return }
+        write(UInt16(lineage.count))
+        for node in lineage { write(node.rawValue) }
+    }
 }
 
 extension ByteReader {
@@ -121,6 +132,13 @@ extension ByteReader {
             throw MalformedBytes("an address is longer than \(NetworkAddress.textBytesMax) bytes")
         }
         return identity
+    }
+
+    fileprivate mutating func readLineage() throws(MalformedBytes) -> [NodeID] {
+        guard !isAtEnd else { return [] }
+        var lineage: [NodeID] = []
+        for _ in 0..<(try read(UInt16.self)) { lineage.append(NodeID(try read())) }
+        return lineage
     }
 
     fileprivate mutating func readEarlier(into starts: inout StartHistory) throws(MalformedBytes) {

@@ -1,0 +1,135 @@
+package import HoldfastDirectory
+internal import HoldfastEntities
+internal import HoldfastJSON
+package import HoldfastPrimitives
+package import HoldfastProtocol
+internal import HoldfastRaft
+
+/// A step of a `RecoveryPlan`. The node that gets it answers with its `Survey`, without a coordinator. Repeating a step
+/// changes nothing.
+package enum RecoveryRequest: Hashable, Codable, Sendable {
+    case survey
+    case freeze(lineage: [NodeID], epoch: UInt64, groups: [GroupID])
+    /// For the node that takes over the directory.
+    case takeOver(record: RecoveryRecord)
+
+    /// It travels in the place of a `DirectoryCommand`.
+    package var request: Request { .cluster(.directory(DirectoryMachine.encode(self))) }
+}
+
+/// A node's part in a recovery from a lost majority.
+extension Engine {
+    func dispatch(_ pending: OpenRequest, _ request: RecoveryRequest) {
+        do throws(RequestFailure) {
+            switch request {
+            case .survey: break
+            case .freeze(let lineage, let epoch, let groups): try freeze(groups, lineage: lineage, epoch: epoch)
+            case .takeOver(let record): try takeOverDirectory(record, for: pending)
+            }
+            respond(to: pending.origin, .json(try survey()))
+        } catch {
+            respond(to: pending.origin, .failed(error))
+        }
+    }
+
+    private func survey() throws(RequestFailure) -> Survey {
+        let directory = try directoryAtEndOfLog()
+        let promises = replicas.map(\.raft.promise) + groups.tombstones.values.map(\.promised)
+        return Survey(
+            node: node, file: identity.file, lineage: lineage,
+            peers: addressBook.addresses(in: directory, for: node).map {
+                Survey.Peer(node: $0.node, address: $0.address, isInReach: peers.isInReach($0.node))
+            },
+            members: directory.members, kinds: directory.kinds, recoveries: directory.recoveries,
+            epoch: promises.compactMap { $0?.term.epoch }.max() ?? 0,
+            logs: replicas.map { Survey.Log($0.raft, isServing: $0.servingTerm != nil) })
+    }
+
+    private func directoryAtEndOfLog() throws(RequestFailure) -> DirectoryState {
+        guard let replica = directoryReplica, var machine = replica.directory else { throw .noOwner }
+        do throws(MalformedBytes) {
+            for entry in replica.raft.entries(from: machine.applied.next, through: replica.raft.lastIndex) {
+                try machine.apply(entry)
+            }
+        } catch {
+            throw RequestFailure(.invalid, .malformed, "node \(node) cannot read its log of the directory: \(error)")
+        }
+        return machine.committed
+    }
+
+    private func freeze(_ groups: [GroupID], lineage new: [NodeID], epoch: UInt64) throws(RequestFailure) {
+        guard Set(new).isSuperset(of: lineage), !new.contains(node), (1...Limits.lostNodesMax).contains(new.count),
+            (1..<Term.epochMax).contains(epoch), groups.contains(.directory)
+        else { throw .otherRecovery }
+        // A late request must not freeze a group that the record leaves out.
+        guard try directoryAtEndOfLog().lineage != new else { return }
+        if new != lineage { notice("a recovery gives up nodes", detail: "nodes \(new) can never return") }
+        giveUp(new)
+        for replica in groups.compactMap(replica) {
+            step(replica) { raft, outputs in raft.freeze(epoch: epoch, now: now, into: &outputs) }
+            // The choice of the best log depends on it, and must be the same after a restart.
+            disk.batch.commit(replica.group, replica.raft.commit)
+        }
+    }
+
+    private func takeOverDirectory(_ record: RecoveryRecord, for pending: OpenRequest) throws(RequestFailure) {
+        let directory = try directoryAtEndOfLog()
+        guard directory.lineage != record.lineage else { return }
+        guard let replica = directoryReplica, let takeover = record.takeovers.first, takeover.group == .directory,
+            takeover.node == node, takeover.kept == replica.raft.lastIndex, record.lineage == lineage,
+            replica.raft.isFrozen, replica.raft.term.epoch == record.epoch, let events = directory.events(of: record)
+        else { throw .otherRecovery }
+        let entry = EntryRecord(
+            entity: [], firstRevision: 0, events: DirectoryMachine.encode(events), request: nil, fingerprint: 0,
+            reply: [], recordedAt: wall)
+        guard entry.events.count <= 2 * Limits.payloadBytesMax else {
+            throw RequestFailure(.invalid, .tooLarge, "\(record.takeovers.count) shards are too many for a recovery")
+        }
+        takeOver(replica, takeover, epoch: record.epoch, record: entry.encoded())
+    }
+
+    private func takeOver(_ replica: Replica, _ takeover: Takeover, epoch: UInt64, record: [UInt8]? = nil) {
+        notice(
+            "takes the shard over in a recovery", group: replica.group,
+            detail: takeover.isComplete ? nil : "entries after \(takeover.kept) may be lost")
+        let members = Configuration(voters: takeover.voters, learners: takeover.learners)
+        step(replica) { raft, outputs in
+            raft.takeOver(epoch: epoch, members: members, record: record, now: now, into: &outputs)
+        }
+    }
+
+    /// Does what the directory's recoveries ask of this node.
+    ///
+    /// - Returns: false while a recovery is being decided. Its plan counts on this node's replicas, so none may be
+    ///   created or given up.
+    func followRecoveries(_ directory: DirectoryState) -> Bool {
+        guard directory.lineage == lineage else { return settings.broken.contains(.followDirectoryWhileFrozen) }
+        let epochs = directory.recoveries.epochs
+        for record in directory.recoveries {
+            for takeover in record.takeovers where epochs[takeover.group] == record.epoch {
+                let end = replica(takeover.group)?.raft.promise ?? groups.tombstones[takeover.group]?.promised
+                guard end?.term.epoch ?? 0 < record.epoch, let shard = directory.shard(takeover.group) else { continue }
+                if takeover.node == node {
+                    if replica(shard.group) == nil { create(shard, isBornHere: false) }
+                    if let replica = replica(shard.group) { takeOver(replica, takeover, epoch: record.epoch) }
+                } else if let replica = replica(shard.group), directory.mayRetire(shard.group, on: node, knowing: .zero)
+                {
+                    // The members in its log are from before the recovery, whatever their index.
+                    retire(replica)
+                }
+            }
+        }
+        return true
+    }
+
+    /// Leaves out reports from before a group's takeover: their members are lost, but may have the higher index.
+    func sinceRecoveries(_ reports: [GroupReport]) -> [GroupReport] {
+        guard let epochs = directory?.recoveries.epochs, !settings.broken.contains(.trustOldReports) else { return reports }
+        return reports.filter { $0.term.epoch >= epochs[$0.group] ?? 0 }
+    }
+}
+
+extension RequestFailure {
+    fileprivate static let otherRecovery = RequestFailure(
+        .invalid, Failure.Code(.statusConflict), "the step does not fit this node: another recovery may be under way")
+}
