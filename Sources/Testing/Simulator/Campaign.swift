@@ -103,6 +103,7 @@ public enum Hazard: String, CaseIterable, Hashable, Sendable {
     case olderTerms = "older-terms"
     case membership
     case removedServer = "removed-server"
+    case lostMajority = "lost-majority"
     case partialPartition = "partial-partition"
     case staleLeader = "stale-leader"
     case dirtyRead = "dirty-read"
@@ -132,6 +133,7 @@ public enum Hazard: String, CaseIterable, Hashable, Sendable {
         case .olderTerms: "leaders that began with entries of older terms not known to be committed"
         case .membership: "changes of a group's members"
         case .removedServer: "replicas given up whose node was given the group again; removed nodes that sent messages"
+        case .lostMajority: "groups whose recovery gave up committed entries"
         case .partialPartition: "one-way and partial network cuts"
         case .staleLeader: "reads sent to a leader while another led in a newer term"
         case .dirtyRead: "answers decided on a node with entries not yet committed"

@@ -49,6 +49,8 @@ struct Scenario {
     var reads = 20
     /// The largest difference between wall clocks.
     var skew: Span = .zero
+    /// The zones that machines are in, if any.
+    var zones: [String] = []
     /// Whether all nodes crash at the end, so that the last reads come from the disks.
     var endsWithRestart = false
 

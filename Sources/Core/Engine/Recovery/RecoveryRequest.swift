@@ -11,7 +11,7 @@ package enum RecoveryRequest: Hashable, Codable, Sendable {
     case survey
     case freeze(lineage: [NodeID], epoch: UInt64, groups: [GroupID])
     /// For the node that takes over the directory.
-    case takeOver(record: RecoveryRecord)
+    case takeOver(record: RecoveryRecord, source: String)
 
     /// It travels in the place of a `DirectoryCommand`.
     package var request: Request { .cluster(.directory(DirectoryMachine.encode(self))) }
@@ -24,7 +24,11 @@ extension Engine {
             switch request {
             case .survey: break
             case .freeze(let lineage, let epoch, let groups): try freeze(groups, lineage: lineage, epoch: epoch)
-            case .takeOver(let record): try takeOverDirectory(record, for: pending)
+            case .takeOver(let record, let source):
+                let nodes = record.lineage.map(\.description).joined(separator: ", ")
+                var act = OperatorAct(source: source, action: "recover", subject: "without nodes \(nodes)")
+                if case .client(let client, _) = pending.origin.caller { act.caller = clients.name(of: client) }
+                try takeOverDirectory(record, act)
             }
             respond(to: pending.origin, .json(try survey()))
         } catch {
@@ -72,13 +76,16 @@ extension Engine {
         }
     }
 
-    private func takeOverDirectory(_ record: RecoveryRecord, for pending: OpenRequest) throws(RequestFailure) {
-        let directory = try directoryAtEndOfLog()
+    private func takeOverDirectory(_ record: RecoveryRecord, _ act: OperatorAct) throws(RequestFailure) {
+        var directory = try directoryAtEndOfLog()
         guard directory.lineage != record.lineage else { return }
         guard let replica = directoryReplica, let takeover = record.takeovers.first, takeover.group == .directory,
             takeover.node == node, takeover.kept == replica.raft.lastIndex, record.lineage == lineage,
-            replica.raft.isFrozen, replica.raft.term.epoch == record.epoch, let events = directory.events(of: record)
+            replica.raft.isFrozen, replica.raft.term.epoch == record.epoch, var events = directory.events(of: record)
         else { throw .otherRecovery }
+        for event in events { directory.apply(event) }
+        // The events have raised the format floor, so it is not refused.
+        events += (try? directory.record(act, at: wall.milliseconds)) ?? []
         let entry = EntryRecord(
             entity: [], firstRevision: 0, events: DirectoryMachine.encode(events), request: nil, fingerprint: 0,
             reply: [], recordedAt: wall)

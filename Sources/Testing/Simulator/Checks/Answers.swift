@@ -56,7 +56,7 @@ extension Simulation {
                     + "group \(committed.group) in term \(committed.term); that is of term \(entry.term) and holds "
                     + (record.map { "\($0)" } ?? "no record"))
         }
-        if operation.isConflict {
+        if operation.isConflict, !isSetBack(operation.entity) {
             return fail("caller \(number) used a request id for another payload and was not refused")
         }
         if operation.attempts > 1 {
@@ -109,7 +109,7 @@ extension Simulation {
         if load != nil, !operation.isConflict {
             return finish(number, operation, .ok(0), told: unrecorded(operation, .refused(json: refused.json)))
         }
-        guard !operation.isConflict, let overflow = try? JSON.decode(Counter.Overflow.self, from: refused.json) else {
+        guard !operation.isConflict || isSetBack(operation.entity), let overflow = try? JSON.decode(Counter.Overflow.self, from: refused.json) else {
             return fail("caller \(number) was refused: \(refused.message)")
         }
         shown(overflow.balance, to: number, operation)

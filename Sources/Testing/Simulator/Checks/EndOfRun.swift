@@ -84,7 +84,7 @@ extension Simulation {
 
     private var hasRecovered: Bool {
         isSettled && callers.allSatisfy { $0.operation == nil && $0.required.isEmpty } && hasCaughtUp && areReadersDone
-            && isWrongStateCompared
+            && isWrongStateCompared && recovery.named == nil && misplacement == nil
             && operatorTasks.open.isEmpty && unfinishedWork == nil
             && hosts.allSatisfy { !$0.isRunning || $0.writing == nil }
     }
@@ -111,6 +111,7 @@ extension Simulation {
 
     private var obstacle: String {
         logReplicas()
+        if recovery.named != nil { return "the recovery is not done" }
         if let caller = callers.first(where: { $0.operation != nil || !$0.required.isEmpty }) {
             let what = caller.operation.map { "\($0.entity.text), \($0.attempts) attempts" }
             return "caller \(caller.number) still waits for an answer (\(what ?? "not begun")),"
@@ -133,7 +134,7 @@ extension Simulation {
                 "the cluster is not whole (\(open.joined(separator: "; ")); members \(members.joined(separator: ", "))),"
         }
         if !isWrongStateCompared { return "the replicas of group \(wrongState!.group) have not been compared," }
-        return straggler ?? unfinishedWork ?? "nothing is wrong,"
+        return straggler ?? unfinishedWork ?? misplacement ?? "nothing is wrong,"
     }
 
     /// Logs the state of every replica, and the coordinator's view.
@@ -175,7 +176,7 @@ extension Simulation {
 extension Simulation {
     func checkEnd() {
         if let load { judge(load) }
-        for result in CounterCheck().judgeAll(history) {
+        for result in CounterCheck().judgeAll(history.filter { !isSetBack(Array($0.entity.utf8)) }) {
             switch result {
             case .linearizable: break
             case .violated(let violation):
@@ -262,7 +263,7 @@ extension Simulation {
     /// Checks those that store work as this format floor does. Replicas learn of a new floor at different entries.
     private func checkReplay(_ group: GroupID, floor: UInt32) {
         let log = watch.log(group)
-        let written = hosts.filter { !$0.isDamaged }.compactMap { host in
+        let written = hosts.filter { !$0.isDamaged && !$0.isLost }.compactMap { host in
             host.disk.groups[group].map { (host, $0) }
         }.filter { $0.1.base.index > .zero && $0.1.base.index.rawValue <= log.count }
             .sorted { $0.1.base.index < $1.1.base.index }

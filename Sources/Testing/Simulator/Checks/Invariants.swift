@@ -96,6 +96,16 @@ struct CommitWatch {
         return nil
     }
 
+    /// Forgets the entries after the first `count`, which a recovery has given up.
+    mutating func setBack(_ group: GroupID, to count: Int) {
+        let slot = make(group)
+        var kept = logs
+        kept[slot].removeSubrange(count...)
+        if count == 0 { (leaders[slot], newestTerm[slot]) = ([:], .zero) }
+        (logs, values, directory) = (kept.map { _ in [] }, [:], DirectoryState())
+        for (slot, log) in kept.enumerated() { _ = extend(GroupID(UInt32(slot)), with: log[...]) }
+    }
+
     private mutating func apply(_ record: EntryRecord, at index: LogIndex) -> String? {
         guard let events = try? JSON.decode([DirectoryEvent].self, from: record.events) else {
             return "directory entry \(index) cannot be read"

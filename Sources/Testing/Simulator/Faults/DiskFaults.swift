@@ -35,7 +35,7 @@ extension Simulation {
     /// running. A group of three that shrinks to one passes through two voters, neither of which may be lost then.
     private func mayDamage(_ host: SimulatedHost) -> Bool {
         guard let node = host.node, watch.directory.member(node)?.status != .removed, hosts.count < Network.hostsMax,
-            watch.directory.membersUp.count > 3, scenario.replication != 2, !isAnyDiskDamaged,
+            watch.directory.membersUp.count > 3, scenario.replication != 2, !isAnyDiskDamaged, !scenario.has(.recovery),
             unregisteredKind == nil || operatorTasks.open.isEmpty
         else { return false }
         let groups = [GroupID.directory] + watch.directory.shards.map(\.group)

@@ -43,6 +43,10 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     case join, leave, move
     /// A leader removes itself from its group.
     case leaderLeaves = "leader-leaves"
+    /// Machines are in zones; a whole zone crashes, or gets another name.
+    case zones
+    /// Machines are lost for good, and an operator recovers the cluster.
+    case recovery
     // An application's code.
     /// A command or query crashes the process that executes it.
     case poison
@@ -99,6 +103,11 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
         case .leave: Definition(strike: { $0.removeMember() })
         case .move: Definition(strike: { $0.moveShard() })
         case .leaderLeaves: Definition(strike: { $0.removeLeader() })
+        case .zones: Definition(percent: 25, prepare: { $0.drawZones(&$1) }, strike: { $0.strikeZone() })
+        case .recovery:
+            Definition(
+                percent: 20, load: .counters,
+                start: { $0.continueFault(after: $0.span(600, 2_800)) { $0.loseMachines() } })
         case .poison: Definition(percent: 25, load: .counters, start: { $0.startPoisons() })
         case .wrongState:
             Definition(

@@ -162,6 +162,7 @@ extension Simulation {
         else { return operatorTasks.ask(.join(host: host.number)) }
         boot(host, node: member.id) { engine in
             engine.adopt(name: "")
+            engine.giveUp(map.lineage ?? [])
             engine.learnPeers(
                 map.members.filter { $0.status != .removed }.map {
                     EngineOutputs.PeerAddress(node: $0.id, address: $0.address.description)

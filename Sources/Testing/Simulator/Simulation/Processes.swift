@@ -9,6 +9,7 @@ final class SimulatedHost {
     let number: Int
     var disk: SimulatedDisk
     var engine: Engine?
+    var zone: String?
     /// Counts processes, to recognize events that were meant for an earlier one.
     var starts: UInt64 = 0
     /// Different for each process.
@@ -50,6 +51,10 @@ final class SimulatedHost {
     var isDamaged = false
     /// Whether it has left the cluster permanently.
     var isGone = false
+    /// Whether its disk may have entries that a recovery gave up.
+    var isLost = false
+    /// The lineage of its last process.
+    var lineage: [NodeID] = []
     /// The disk's contents before it was damaged or replaced by a copy, which other nodes may rely on.
     var diskBeforeDamage: SimulatedDisk?
     /// A copy of the disk from before an earlier start.
@@ -97,6 +102,7 @@ extension Simulation {
         if scenario.skew > .zero {
             host.skew = drawing(for: .clockJump) { generator.span(in: Span.zero..<scenario.skew) }
         }
+        host.zone = drawing(for: .zones) { pick(scenario.zones) }
         hosts.append(host)
         return host
     }
@@ -122,13 +128,15 @@ extension Simulation {
         host.fullFloor = nil
         if load?.older != nil { host.runsOlderCode = isChaos && chance(1, of: 2) }
         hostOfNode[node] = host.number
+        var settings = scenario.settings
+        settings.zone = host.zone
         let engine = Engine(
             recovery: Recovery(
                 identity: host.disk.identity, peers: host.disk.peers.keys.sorted().map { host.disk.peers[$0]! },
                 groups: recovered,
                 tombstones: host.disk.tombstones.keys.sorted().map { host.disk.tombstones[$0]! }),
             cluster: cluster, node: node, runtimes: runtimes(of: host),
-            settings: scenario.settings, seed: generator.next(), now: now, wall: wall(host),
+            settings: settings, seed: generator.next(), now: now, wall: wall(host),
             recorder: poisons.isEmpty ? nil : PoisonRecorder(host), lastExecution: host.lastExecution)
         host.fatalExecution = nil
         host.engine = engine
@@ -195,6 +203,7 @@ extension Simulation {
     }
 
     private func stop(_ host: SimulatedHost, isNoticed: Bool) {
+        host.lineage = host.engine?.lineage ?? host.lineage
         host.engine = nil
         host.writing = nil
         host.isPaused = false

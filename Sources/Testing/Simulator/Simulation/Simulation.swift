@@ -54,6 +54,7 @@ public final class Simulation {
     var readers: [FeedReader] = []
     let readersWanted: Int
     var operatorTasks = OperatorTasks()
+    var recovery = SimulatedRecovery()
     var erasures: [Erasure] = []
     /// An entity whose state is wrong on one replica.
     var wrongState: WrongState?
