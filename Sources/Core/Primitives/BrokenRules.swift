@@ -101,8 +101,7 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let acceptOtherLineage = BrokenRules(116)
     package static let forgetLineage = BrokenRules(117)
     package static let followDirectoryWhileFrozen = BrokenRules(118)
-    package static let reuseWorkNumbers = BrokenRules(119)
-    package static let trustOldReports = BrokenRules(120)
+    package static let trustOldReports = BrokenRules(119)
 
     // The simulated journal.
     package static let reportBeforeFlush = BrokenRules(50)

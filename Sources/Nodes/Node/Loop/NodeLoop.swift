@@ -322,6 +322,7 @@ final class NodeLoop {
             guard let address = try? NetworkAddress(parsing: peer.address) else { continue }
             known.append(PeerEndpoint(node: peer.node, address: address))
         }
+        transport.identity.lineage = engine.lineage
         transport.setPeers(known)
     }
 
@@ -395,7 +396,7 @@ extension NodeLoop: TransportDelegate {
 
     func meet(_ identity: Identity) -> Rejection? {
         guard let node = identity.node else { return nil }
-        switch engine.refusal(of: node, file: identity.file, starts: identity.starts) {
+        switch engine.refusal(of: node, file: identity.file, starts: identity.starts, lineage: identity.lineage) {
         case nil:
             engine.meet(identity)
             return nil
@@ -403,6 +404,16 @@ extension NodeLoop: TransportDelegate {
             return Rejection(
                 .notMember,
                 "node \(node) has been removed from the cluster; start it with an empty folder to join again")
+        case .lost:
+            return Rejection(
+                .notMember,
+                "the cluster was recovered without node \(node). Its folder may hold entries that the cluster lost: "
+                    + "`holdfast journal export` reads them. Start it with an empty folder to join again")
+        case .otherLineage:
+            return Rejection(
+                .otherLineage,
+                "recoveries have given up the nodes \(engine.lineage) on node \(engine.node), and \(identity.lineage) on "
+                    + "node \(node). If `holdfast cluster recover` was interrupted, run it again")
         case .otherFile:
             return Rejection(
                 .otherFile,
@@ -468,7 +479,7 @@ extension NodeLoop: TransportDelegate {
 extension Engine {
     /// A node's identity from a handshake.
     func meet(_ identity: Identity) {
-        guard identity.cluster == cluster, let peer = identity.node, !identity.address.isEmpty else { return }
+        guard identity.cluster == cluster, identity.lineage == lineage, let peer = identity.node, !identity.address.isEmpty else { return }
         meet(peer, at: identity.address, starts: identity.starts)
     }
 }
