@@ -92,6 +92,10 @@ extension Engine {
             if isDelivery { conclude(item, json: refused.json, refusal: refused.message, in: replica) }
         case .document: break
         case .failed(let failure) where isDelivery:
+            // A recovery or restore lost the entry that completed it. Nobody knows the answer any more.
+            if failure.failure.code == .alreadyAcknowledged {
+                return park(item, because: "it was delivered before, and the answer is lost", in: replica)
+            }
             // A command that crashes processes is recorded at the receiver, like a refusal.
             if failure.failure.code == .fatal { return conclude(item, refusal: failure.failure.message, in: replica) }
             replica.shard!.giveBack(

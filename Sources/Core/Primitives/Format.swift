@@ -28,6 +28,8 @@ public enum Limits {
     public static let shardsPerKindMax = 4_096
     public static let groupsPerNodeMax = 10_000
     public static let nodesMax = 100
+    /// Nodes that all recoveries of a cluster give up together; every handshake lists them.
+    package static let lostNodesMax = 500
     /// UTF-8 bytes of a kind's, command's or node's name.
     public static let nameBytes = 1...64
 }

@@ -15,12 +15,14 @@ public struct ClusterMap: Codable, Sendable {
     public var owners: [UInt32]
     /// Handlers whose effects an operator has paused; nil from an older program.
     public var pausedEffects: [String]?
+    /// The nodes that recoveries have given up; nil before the first.
+    package var lineage: [NodeID]?
     /// As the answering node knows them, also without a coordinator; nil from an older program.
     package var problems: [Problem]?
 
     package init(
         cluster: UniqueID, node: NodeID, directoryIndex: UInt64, members: [Member], kinds: [KindRecord],
-        owners: [UInt32], pausedEffects: [String]? = nil, problems: [Problem]? = nil
+        owners: [UInt32], pausedEffects: [String]? = nil, lineage: [NodeID]? = nil, problems: [Problem]? = nil
     ) {
         self.cluster = cluster
         self.node = node
@@ -29,6 +31,7 @@ public struct ClusterMap: Codable, Sendable {
         self.kinds = kinds
         self.owners = owners
         self.pausedEffects = pausedEffects
+        self.lineage = lineage
         self.problems = problems
     }
 }

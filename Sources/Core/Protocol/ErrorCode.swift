@@ -75,6 +75,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("kind-not-running", 503, [], "The node that was asked does not run the kind's code: ask another."),
         ErrorCode("last-node", 409, [65], "The only node cannot be removed."),
         ErrorCode("listen", nil, [69], "The port is taken, or may not be listened on."),
+        ErrorCode("majority-alive", nil, [65], "There is nothing to recover: use `cluster remove` for a lost node."),
         ErrorCode("malformed", 400, [64], "An id, a parameter or the payload is invalid."),
         ErrorCode("malformed-address", 400, [64], "An address is not `host:port`."),
         ErrorCode("malformed-name", 400, [64], "A name is too long or has forbidden characters."),
@@ -87,7 +88,9 @@ package struct ErrorCode: Sendable {
             "no-cut", nil, [69],
             "The shards could not all be paused for a backup: try again when all have an owner."),
         ErrorCode("no-healthy-peer", nil, [69], "No other node can fill the new one: restore a backup."),
-        ErrorCode("no-majority", 503, [69], "Most replicas of the shard cannot be reached: start their nodes."),
+        ErrorCode(
+            "no-majority", 503, [69],
+            "Most replicas of the shard cannot be reached: wait, start their nodes, or run `cluster recover`."),
         ErrorCode("no-node-up", 503, [69], "No node is up that could hold the shards."),
         ErrorCode("no-replica", 503, [69], "The node that was asked has no replica of the shard."),
         ErrorCode("no-space", nil, [74, 69], "The disk is full: free space."),
@@ -112,10 +115,11 @@ package struct ErrorCode: Sendable {
             "position-gone", 410, [66], "Events after this position are no longer kept: go on at `oldestPosition`."),
         ErrorCode(
             "position-of-another-history", 409, [65],
-            "The position belongs to another cluster or kind, or to a history that a restore set back."),
+            "The position belongs to another cluster or kind, or to a history that a restore or recovery set back."),
         ErrorCode("problems-found", nil, [1], "`doctor` found something; each line says what to do."),
         ErrorCode(
             "quarantined", 503, [70], "This program cannot read the entity, or its replicas differ: see `kinds list`."),
+        ErrorCode("recovery-refused", nil, [65], "Every node must answer, or be stopped and named as lost."),
         ErrorCode(
             "refused", 422, [65, 74],
             "The entity refused; the message says why. With exit code 74, the cluster rejected a starting node's journal."

@@ -15,7 +15,11 @@ extension ShardMachine {
     {
         precondition(entry.index == applied.next, "entry \(entry.index) to be applied after \(applied)")
         var result: Applied?
-        if entry.type == .record { result = try applyRecord(entry, beforeEvents) }
+        if entry.type == .record {
+            result = try applyRecord(entry, beforeEvents)
+        } else {
+            work.begin(epoch: entry.term.epoch)
+        }
         applied = entry.index
         appliedTerm = entry.term
         appliedChecksum = entry.checksum

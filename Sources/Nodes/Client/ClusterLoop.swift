@@ -16,6 +16,8 @@ final class ClusterLoop: CallCarrier {
         let address: NetworkAddress
         var connection: ClientConnection?
         var isOpen = false
+        /// The node that answered last.
+        var node: NodeID?
         /// The wire protocol's version, while it is open.
         var version: UInt16 = 0
         @exclusivity(unchecked) var frame = ByteWriter(reserving: 0)
@@ -46,6 +48,8 @@ final class ClusterLoop: CallCarrier {
     private(set) var map: ClusterMap?
     private var kinds: [String: KindRecord] = [:]
     private var addresses: [NodeID: String] = [:]
+    /// The nodes that recoveries have given up. If they run again, what they answer is lost.
+    private var lineage: [NodeID] = []
     private var isFlushScheduled = false
     private var lastRefresh: Instant?
     private var isClosed = false
@@ -99,12 +103,15 @@ final class ClusterLoop: CallCarrier {
 
     private func dial(_ link: NodeLink) {
         guard link.connection == nil, !isClosed else { return }
+        var identity = Identity.client(of: map?.cluster)
+        identity.lineage = lineage
         let connection = ClientConnection(
-            to: link.address, hello: Hello(role: .client, identity: .client(of: map?.cluster)), loop: loop,
+            to: link.address, hello: Hello(role: .client, identity: identity), loop: loop,
             settings: settings, logger: logger)
         link.connection = connection
         connection.onOpen = { [self] welcome in
             link.isOpen = true
+            link.node = welcome.identity.node
             link.version = welcome.version
             link.isDoubtful = false
             link.backoff.reset()
@@ -275,6 +282,11 @@ final class ClusterLoop: CallCarrier {
     }
 
     func adopt(_ new: ClusterMap) {
+        guard !lineage.contains(new.node) else { return }
+        if let newer = new.lineage, newer.count > lineage.count { lineage = newer }
+        for link in links.values where link.isOpen && link.node.map(lineage.contains) == true {
+            link.connection?.close()
+        }
         map = new
         ownerLinks = [NodeLink?](repeating: nil, count: new.owners.count)
         kinds = [:]

@@ -191,8 +191,8 @@ private enum MemberLookup {
             throw OperationFailure(
                 .unavailable, "no-majority",
                 "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace "
-                    + "it. \(data) was left as it is. Start the other nodes first; if they are lost as well, create "
-                    + "a new cluster from a remaining node: holdfast journal backup, then holdfast journal restore.")
+                    + "it. \(data) was left as it is. Start the other nodes first; if they are lost as well, run "
+                    + "`holdfast cluster recover`.")
         }
     }
 

@@ -60,8 +60,8 @@ extension RequestFailure {
         let nodes = lost.map { "node \($0)" }.joined(separator: ", ")
         return RequestFailure(
             .notCommitted, .noMajority,
-            "\(shard) has lost the majority of its replicas: \(nodes) cannot be reached; nothing happened. Start those nodes again. If their "
-                + "disks are lost, a backup of a node that is left can be restored as a new cluster.",
+            "\(shard) has lost the majority of its replicas: \(nodes) cannot be reached; nothing happened. If those nodes are restarting, wait. "
+                + "Otherwise start them. If they are lost for good, run `holdfast cluster recover`.",
             retryAfterMilliseconds: 1_000)
     }
 

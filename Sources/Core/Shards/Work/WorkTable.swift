@@ -320,6 +320,9 @@ struct WorkTable: Sendable {
     /// Skips the numbers that erased entries used.
     mutating func skip(_ count: Int) { next &+= UInt64(count) }
 
+    /// Skips the numbers that entries lost in a recovery may have used, as receivers remember them.
+    mutating func begin(epoch: UInt64) { next = max(next, epoch << 40) }
+
     /// Removes the items of an erased entity.
     /// - Complexity: linear in all items for a shard's first erasure, which sets the key of the hashes.
     mutating func removeAll(of erasure: Erasure, ended: (WorkItem) -> Void) {

@@ -189,7 +189,7 @@ extension KindQuestions {
 
     private static let otherHistory = Failure(
         .positionOfAnotherHistory,
-        "the position belongs to another history: of another cluster or kind, or of this one before it was set back by a restore. What was read "
+        "the position belongs to another history: of another cluster or kind, or of this one before it was set back by a restore or recovery. What was read "
             + "there may not have happened here; start from the beginning")
     private static let positionGone = Failure(
         .positionGone,

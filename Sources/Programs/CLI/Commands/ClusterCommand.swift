@@ -15,7 +15,7 @@ struct ClusterCommand: AsyncParsableCommand {
         abstract: "Show and change the cluster's members and shard owners.",
         subcommands: [
             ClusterStatusCommand.self, ClusterMembers.self, ClusterShards.self, ClusterWait.self, ClusterMove.self,
-            ClusterRemove.self, ClusterBackup.self, ClusterFinalize.self, ClusterErasures.self,
+            ClusterRemove.self, ClusterRecover.self, ClusterBackup.self, ClusterFinalize.self, ClusterErasures.self,
         ])
 }
 
