@@ -128,8 +128,7 @@ extension Simulation {
         host.fullFloor = nil
         if load?.older != nil { host.runsOlderCode = isChaos && chance(1, of: 2) }
         hostOfNode[node] = host.number
-        var settings = scenario.settings
-        settings.zone = host.zone
+        let settings = scenario.settings
         let engine = Engine(
             recovery: Recovery(
                 identity: host.disk.identity, peers: host.disk.peers.keys.sorted().map { host.disk.peers[$0]! },
