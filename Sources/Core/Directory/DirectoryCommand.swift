@@ -52,6 +52,8 @@ public enum DirectoryEvent: Hashable, Codable, Sendable {
     case shardsPlaced(placements: [ShardPlacement])
     case configurationsReported(configurations: [ReportedConfiguration])
     case directoryVotersChanged(voters: [NodeID])
+    /// From format 3 on.
+    case recovered(recovery: RecoveryRecord)
     /// From now on every member can read this format version, and the cluster may write it.
     case formatFinalized(floor: UInt32)
     case effectsPaused(handler: String)

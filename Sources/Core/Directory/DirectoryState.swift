@@ -17,6 +17,8 @@ public struct DirectoryState: Hashable, Codable, Sendable {
     public internal(set) var directoryVoters: [NodeID]
     public internal(set) var nextNode: NodeID
     public internal(set) var nextGroup: GroupID
+    /// Oldest first.
+    package internal(set) var recoveries: [RecoveryRecord] = []
     /// The format that every member can read; see `FormatVersion`. Never decreases.
     public internal(set) var formatFloor: UInt32
     /// Handlers whose effects an operator has paused. Kept here so that every later owner of a shard knows them.
@@ -117,6 +119,7 @@ extension DirectoryState {
 /// As stored in checkpoints. Those of release 0.1 have no floor.
 extension DirectoryState {
     private enum CodingKeys: String, CodingKey {
+        case recoveries
         case cluster, members, kinds, shards, directoryVoters, nextNode, nextGroup, formatFloor, pausedEffects,
             timersHeldBefore
     }
@@ -130,6 +133,7 @@ extension DirectoryState {
         directoryVoters = try values.decode([NodeID].self, forKey: .directoryVoters)
         nextNode = try values.decode(NodeID.self, forKey: .nextNode)
         nextGroup = try values.decode(GroupID.self, forKey: .nextGroup)
+        recoveries = try values.decodeIfPresent([RecoveryRecord].self, forKey: .recoveries) ?? []
         formatFloor = try values.decodeIfPresent(UInt32.self, forKey: .formatFloor) ?? FormatVersion.first
         pausedEffects = try values.decodeIfPresent([String].self, forKey: .pausedEffects) ?? []
         timersHeldBefore = try values.decodeIfPresent(Int64.self, forKey: .timersHeldBefore)
@@ -144,6 +148,7 @@ extension DirectoryState {
         try values.encode(directoryVoters, forKey: .directoryVoters)
         try values.encode(nextNode, forKey: .nextNode)
         try values.encode(nextGroup, forKey: .nextGroup)
+        if !recoveries.isEmpty { try values.encode(recoveries, forKey: .recoveries) }
         if formatFloor > FormatVersion.first { try values.encode(formatFloor, forKey: .formatFloor) }
         if !pausedEffects.isEmpty { try values.encode(pausedEffects, forKey: .pausedEffects) }
         try values.encodeIfPresent(timersHeldBefore, forKey: .timersHeldBefore)
@@ -238,6 +243,8 @@ extension DirectoryState {
             for configuration in configurations { shards[existing(configuration.group)].reported = configuration }
         case .directoryVotersChanged(let voters):
             directoryVoters = voters
+        case .recovered(let recovery):
+            apply(recovery)
         case .formatFinalized(let floor):
             precondition(floor > formatFloor, "the format floor goes from \(formatFloor) to \(floor)")
             formatFloor = floor

@@ -182,7 +182,7 @@ extension Engine {
                     node: peer, silence: silence, heardFor: link.heardSince.map { now - $0 } ?? .zero,
                     kinds: link.kinds))
         }
-        let groups = coordinator.reports.values.map(\.report).sorted { $0.group < $1.group }
+        let groups = sinceRecoveries(coordinator.reports.values.map(\.report)).sorted { $0.group < $1.group }
         return ClusterReport(nodes: nodes, groups: groups, pending: coordinator.pending.map(\.order))
     }
 

@@ -104,6 +104,9 @@ extension Engine {
             respond(to: pending.origin, .failed(RequestFailure(.invalid, .malformed, "sessions need not be opened")))
         case .replica(let inquiry): dispatch(pending, inquiry)
         case .status, .directory:
+            if case .directory(let body) = request, let step = try? JSON.decode(RecoveryRequest.self, from: body) {
+                return dispatch(pending, step)
+            }
             guard let replica = directoryReplica else { return respond(to: pending.origin, .failed(.noOwner)) }
             if replica.servingTerm == nil {
                 if let leader = replica.raft.leader, leader != node {
@@ -210,7 +213,7 @@ extension Engine {
         return ClusterMap(
             cluster: cluster, node: node, directoryIndex: replica?.applied.rawValue ?? 0,
             members: directory.members, kinds: directory.kinds, owners: owners,
-            pausedEffects: directory.pausedEffects, problems: problems)
+            pausedEffects: directory.pausedEffects, lineage: directory.recoveries.last?.lineage, problems: problems)
     }
 
 }

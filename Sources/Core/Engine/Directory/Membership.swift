@@ -110,7 +110,9 @@ extension Engine {
         membership.isFollowDue = false
         router.follow(directory)
         followMembers(directory)
-        if isDirectoryCurrent { for shard in directory.shards { follow(shard, in: directory) } }
+        if isDirectoryCurrent, followRecoveries(directory) {
+            for shard in directory.shards { follow(shard, in: directory) }
+        }
         if directory.member(node)?.status == .removed {
             fail(
                 "this node (\(node)) has been removed from the cluster; its data is kept. To bring the machine back, "
@@ -150,7 +152,7 @@ extension Engine {
 
     /// A replica of a new shard starts with the shard's first members. One that joins later, or that was here before
     /// and was given up, starts blank and learns them from the log (hazard removed-server).
-    private func create(_ shard: ShardRecord, isBornHere: Bool) {
+    func create(_ shard: ShardRecord, isBornHere: Bool) {
         let configuration = isBornHere ? Configuration(voters: shard.initialVoters) : .none
         let descriptor = GroupDescriptor(
             group: shard.group, kind: shard.kind, number: shard.number, configuration: configuration)
@@ -182,7 +184,7 @@ extension Engine {
         }
     }
 
-    private func retire(_ replica: Replica) {
+    func retire(_ replica: Replica) {
         notice("removes its replica", group: replica.group)
         abandonReads(of: replica.group)
         groups.remove(replica)
