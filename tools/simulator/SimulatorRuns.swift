@@ -9,6 +9,7 @@ struct SimulatorRuns {
         usage: SimulatorRuns MODE
           seeds COUNT [FROM]    runs with counters; `trace SEED` prints one
           purses COUNT [FROM]   runs with messages, timers and two code versions; `purse SEED` prints one
+          fault NAME COUNT FROM like `seeds`, but skips those without the fault
           exhaustive DEPTH      visits every state of a small group
           mutations             lists the mutations and their recorded seeds
           mutation NAME SEED    fails unless the seed notices the mutation
@@ -28,6 +29,9 @@ struct SimulatorRuns {
         switch words.popFirst() {
         case "seeds": seeds(number(), from: words.isEmpty ? 1 : number(), load: nil)
         case "purses": seeds(number(), from: words.isEmpty ? 1 : number(), load: .purses)
+        case "fault":
+            let fault = next(SimulatedFault.init)
+            seeds(number(), from: number(), load: nil, with: fault)
         case "trace": expectPass(Simulation(seed: number(), trace: say))
         case "purse": expectPass(Simulation(seed: number(), load: .purses, trace: say))
         case "exhaustive": exhaustive(depth: Int(number()))
@@ -45,10 +49,11 @@ struct SimulatorRuns {
         }
     }
 
-    private static func seeds(_ count: UInt64, from first: UInt64, load: AuthorLoad?) {
+    private static func seeds(_ count: UInt64, from first: UInt64, load: AuthorLoad?, with fault: SimulatedFault? = nil)
+    {
         var campaign = Campaign()
         let start = ContinuousClock.now
-        for seed in first..<first + count {
+        for seed in first..<first + count where fault?.isOn(seed: seed) ?? true {
             // The last of them is the one that an assertion of the core has ended.
             FileHandle.standardError.write(Data("\rseed \(seed) ".utf8))
             let report = Simulation(seed: seed, load: load).run()
@@ -57,10 +62,10 @@ struct SimulatorRuns {
             if let violation = report.violation { say("\nseed \(seed): \(violation)\n  again: \(again)") }
         }
         let seconds = max((ContinuousClock.now - start) / .seconds(1), 0.001)
-        say("\n\(count) runs in \(Int(seconds)) s, \(Int(Double(count) / seconds)) a second")
+        say("\n\(campaign.runs) runs in \(Int(seconds)) s, \(Int(Double(campaign.runs) / seconds)) a second")
         for line in campaign.lines { say(line) }
         // Some hazards are only counted with counters.
-        guard load == nil else { exit(campaign.failures.isEmpty ? 0 : 1) }
+        guard load == nil, fault == nil else { exit(campaign.failures.isEmpty ? 0 : 1) }
         if !campaign.blindSpots.isEmpty, campaign.runs >= Campaign.runsForHazards {
             say("never provoked: \(campaign.blindSpots)")
         }

@@ -118,7 +118,9 @@ package struct RecoveryPlan: Sendable {
             }
             known.formUnion(survey.peers.map(\.node) + survey.logs.flatMap { $0.voters + $0.learners })
         }
-        if let node = Set(lineage).subtracting(known).subtracting(surveys.flatMap(\.lineage)).min() { throw .unknown(node) }
+        if let node = Set(lineage).subtracting(known).subtracting(surveys.flatMap(\.lineage)).min() {
+            throw .unknown(node)
+        }
         guard lineage.count <= Limits.lostNodesMax else { throw .tooManyLost }
         let removed = directory.members.filter { $0.status == .removed }.map(\.id)
         let silent = known.subtracting(removed + lineage + surveys.map(\.node))

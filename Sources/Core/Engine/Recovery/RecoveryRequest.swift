@@ -125,7 +125,9 @@ extension Engine {
 
     /// Leaves out reports from before a group's takeover: their members are lost, but may have the higher index.
     func sinceRecoveries(_ reports: [GroupReport]) -> [GroupReport] {
-        guard let epochs = directory?.recoveries.epochs, !settings.broken.contains(.trustOldReports) else { return reports }
+        guard let epochs = directory?.recoveries.epochs, !settings.broken.contains(.trustOldReports) else {
+            return reports
+        }
         return reports.filter { $0.term.epoch >= epochs[$0.group] ?? 0 }
     }
 }

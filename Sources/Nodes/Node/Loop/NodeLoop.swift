@@ -479,7 +479,9 @@ extension NodeLoop: TransportDelegate {
 extension Engine {
     /// A node's identity from a handshake.
     func meet(_ identity: Identity) {
-        guard identity.cluster == cluster, identity.lineage == lineage, let peer = identity.node, !identity.address.isEmpty else { return }
+        guard identity.cluster == cluster, identity.lineage == lineage, let peer = identity.node,
+            !identity.address.isEmpty
+        else { return }
         meet(peer, at: identity.address, starts: identity.starts)
     }
 }

@@ -90,13 +90,15 @@ struct ClusterRecover: AsyncParsableCommand {
             table.print()
             let empty = shards.count { !$0.complete && $0.kept == .zero }
             if empty > 0 {
-                StandardOutput.line("No replica is left of \(counted(empty, "shard, which starts", "shards, which start")) empty.")
+                StandardOutput.line(
+                    "No replica is left of \(counted(empty, "shard, which starts", "shards, which start")) empty.")
             }
             if shards.contains(where: { !$0.complete && $0.committed < $0.kept }) {
                 StandardOutput.line("If the lost nodes replaced entries that are taken as committed, theirs are lost.")
             }
             if untouched > 0 {
-                StandardOutput.line("\(counted(untouched, "other shard has", "other shards have")) a majority and no loss.")
+                StandardOutput.line(
+                    "\(counted(untouched, "other shard has", "other shards have")) a majority and no loss.")
             }
             StandardOutput.flush()
         }

@@ -109,7 +109,9 @@ extension Simulation {
         if load != nil, !operation.isConflict {
             return finish(number, operation, .ok(0), told: unrecorded(operation, .refused(json: refused.json)))
         }
-        guard !operation.isConflict || isSetBack(operation.entity), let overflow = try? JSON.decode(Counter.Overflow.self, from: refused.json) else {
+        guard !operation.isConflict || isSetBack(operation.entity),
+            let overflow = try? JSON.decode(Counter.Overflow.self, from: refused.json)
+        else {
             return fail("caller \(number) was refused: \(refused.message)")
         }
         shown(overflow.balance, to: number, operation)

@@ -36,7 +36,8 @@ public struct Mutation: Sendable {
 
     public static func named(_ name: String) -> Mutation? { all.first { $0.name == name } }
 
-    public static let all: [Mutation] = consensus + exactlyOnce + engine + zones + recovery + executions + work + journal
+    public static let all: [Mutation] =
+        consensus + exactlyOnce + engine + zones + recovery + executions + work + journal
 
     private static let consensus: [Mutation] = [
         Mutation("vote-before-durable", .voteBeforeDurable, 3, "a vote is sent only when it is on disk"),
@@ -144,19 +145,32 @@ public struct Mutation: Sendable {
         Mutation("drop-truncation", .dropTruncation, 14, "a cut log is cut on disk as well"),
     ]
 
-    private static let zones: [Mutation] = [
-    ]
+    private static let zones: [Mutation] = []
 
     private static let recovery: [Mutation] = [
-        Mutation("recover-with-majority", .recoverWithMajority, 1, "no recovery begins while every group has a majority", faults: [.recovery]),
-        Mutation("give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
-        Mutation("recover-without-every-node", .recoverWithoutEveryNode, 1, "every node answers or is given up", faults: [.recovery]),
+        Mutation(
+            "recover-with-majority", .recoverWithMajority, 1, "no recovery begins while every group has a majority",
+            faults: [.recovery]),
+        Mutation(
+            "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
+        Mutation(
+            "recover-without-every-node", .recoverWithoutEveryNode, 1, "every node answers or is given up",
+            faults: [.recovery]),
         Mutation("keep-any-log", .keepAnyLog, 1, "a recovery keeps the best remaining log", faults: [.recovery]),
-        Mutation("take-over-before-durable", .takeOverBeforeDurable, 1, "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
-        Mutation("campaign-while-frozen", .campaignWhileFrozen, 1, "a frozen replica does not campaign", faults: [.recovery]),
-        Mutation("follow-directory-while-frozen", .followDirectoryWhileFrozen, 1, "no replica is created or given up while a recovery is decided", faults: [.recovery]),
-        Mutation("trust-old-reports", .trustOldReports, 1, "reports from before a group's takeover do not count", faults: [.recovery]),
-        Mutation("accept-other-lineage", .acceptOtherLineage, 1, "nodes of different lineage refuse each other", faults: [.recovery]),
+        Mutation(
+            "take-over-before-durable", .takeOverBeforeDurable, 1,
+            "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
+        Mutation(
+            "campaign-while-frozen", .campaignWhileFrozen, 1, "a frozen replica does not campaign", faults: [.recovery]),
+        Mutation(
+            "follow-directory-while-frozen", .followDirectoryWhileFrozen, 1,
+            "no replica is created or given up while a recovery is decided", faults: [.recovery]),
+        Mutation(
+            "trust-old-reports", .trustOldReports, 1, "reports from before a group's takeover do not count",
+            faults: [.recovery]),
+        Mutation(
+            "accept-other-lineage", .acceptOtherLineage, 1, "nodes of different lineage refuse each other",
+            faults: [.recovery]),
         Mutation("forget-lineage", .forgetLineage, 1, "the lineage is on disk", faults: [.recovery]),
     ]
 

@@ -56,7 +56,9 @@ extension Simulation {
     }
 
     func surveyed(_ response: Response) {
-        guard case .document(let body) = response, let survey = try? JSON.decode(Survey.self, from: body) else { return }
+        guard case .document(let body) = response, let survey = try? JSON.decode(Survey.self, from: body) else {
+            return
+        }
         recovery.surveys[survey.node] = survey
     }
 
@@ -166,7 +168,8 @@ extension Simulation {
     private func checkTakeovers(of plan: RecoveryPlan) {
         let record = plan.record
         let members = recovery.surveys[record.takeovers[0].node]!.members.filter { $0.status != .removed }
-        for host in hosts where host.isGone || (host.starts > 0 && !members.map(\.file).contains(host.disk.identity.file)) {
+        for host in hosts
+        where host.isGone || (host.starts > 0 && !members.map(\.file).contains(host.disk.identity.file)) {
             lose(host)
         }
         operatorTasks.open.removeAll { if case .remove = $0.goal { true } else { false } }

@@ -57,6 +57,9 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     /// The older program does not have the kind at all.
     case unknownKind = "unknown-kind"
 
+    /// Whether the seed's run with counters has it.
+    package func isOn(seed: UInt64) -> Bool { Scenario(seed: seed, load: .counters).has(self) }
+
     /// How a fault comes about. Code that asks `Scenario.has` instead draws within `Simulation.drawing(for:)`.
     struct Definition {
         /// The share of runs in which it is on.

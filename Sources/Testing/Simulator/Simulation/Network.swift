@@ -133,7 +133,8 @@ extension Simulation {
     func askSeeds(_ host: SimulatedHost) {
         guard let engine = host.engine, !engine.isReady, now - host.seedsAsked >= .seconds(1) else { return }
         host.seedsAsked = now
-        for seed in hosts.filter({ !$0.isLost }).prefix(2) where seed !== host && seed.isRunning && !seed.isPaused && seed.node != nil {
+        for seed in hosts.filter({ !$0.isLost }).prefix(2)
+        where seed !== host && seed.isRunning && !seed.isPaused && seed.node != nil {
             guard !network.isCut(host.number, seed.number), !network.isCut(seed.number, host.number) else { continue }
             if seed.engine?.lineage == engine.lineage { introduce(seed, to: host) }
         }
@@ -147,17 +148,23 @@ extension Simulation {
     /// What both sides' handshakes say. A process ends if it learns that its file is an old copy.
     private func shakeHands(_ host: SimulatedHost, _ other: SimulatedHost) -> Bool {
         if let refusal = refusal(of: host, by: other) {
-            if refusal != .removed, refusal != .otherLineage { end(host, "node \(other.node!) refuses this node: \(refusal)") }
+            if refusal != .removed, refusal != .otherLineage {
+                end(host, "node \(other.node!) refuses this node: \(refusal)")
+            }
             return false
         }
         guard let refusal = refusal(of: other, by: host) else { return true }
-        if refusal != .removed, refusal != .otherLineage { end(other, "node \(host.node!) refuses this node: \(refusal)") }
+        if refusal != .removed, refusal != .otherLineage {
+            end(other, "node \(host.node!) refuses this node: \(refusal)")
+        }
         return false
     }
 
     func refusal(of host: SimulatedHost, by other: SimulatedHost) -> PeerRefusal? {
         guard let node = host.node else { return .removed }
-        return other.engine?.refusal(of: node, file: host.disk.identity.file, starts: host.disk.identity.starts, lineage: host.engine?.lineage ?? host.lineage)
+        return other.engine?.refusal(
+            of: node, file: host.disk.identity.file, starts: host.disk.identity.starts,
+            lineage: host.engine?.lineage ?? host.lineage)
     }
 
     /// Breaks the streams in both directions. Each end notices it after a while.
