@@ -1,7 +1,9 @@
 import Foundation
 import Holdfast
 import HoldfastOperations
+import HoldfastPrimitives
 import HoldfastProcesses
+import HoldfastProtocol
 import Testing
 
 extension EndToEnd {

@@ -1,4 +1,4 @@
-package import HoldfastDirectory
+import HoldfastDirectory
 package import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
