@@ -146,7 +146,7 @@ struct KindFormTests {
             KindForm(Shape<[UUID: [New]], Int>.self).difference(from: old)
                 == "state.member.*.*.note is new, state.member.*.*.paid is missing, state.member.*.*.seat changed from integer to string"
         )
-        #expect(old.id == 0, "logs keep the id, so it must be the same in every release")
+        #expect(old.id == 3_903_077_084, "logs keep the id, so it must be the same in every release")
     }
 
     @Test func `events stay readable with new cases and optional members only`() {

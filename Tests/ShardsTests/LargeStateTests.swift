@@ -114,6 +114,17 @@ import Testing
         }
     }
 
+    @Test func `an unreadable state that the check missed is kept, and its events are requested`() throws {
+        var leader = try leader()
+        _ = try leader.run(command(.first(add: -5)))
+        let json = try #require(try leader.replica.state("h").json)
+        try leader.replica.checkpoint()
+        try leader.replica.restart()
+        let loads = leader.replica.journal.loads
+        #expect(try leader.replica.state("h").code == .quarantined && leader.replica.journal.loads == loads + 2)
+        #expect(try leader.replica.image().entities[Array("h".utf8)]?.state == Array(json.utf8))
+    }
+
     @Test func `a state that is too large is refused`() throws {
         var leader = try Leader(KindRuntime(Hall.self))
         #expect(try leader.send(command(.text(bytes: 16 << 20))).code == .unstorable)
