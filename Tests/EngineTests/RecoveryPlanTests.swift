@@ -100,6 +100,28 @@ import Testing
         #expect(shard.shard?.allWork.first?.parked != nil)
     }
 
+    @Test(arguments: [false, true])
+    func `no replica is created while a recovery is decided, and older reports do not count after it`(isBroken: Bool)
+        throws
+    {
+        var settings = EngineSettings()
+        if isBroken { settings.breakRules([.followDirectoryWhileFrozen, .trustOldReports]) }
+        let (node, group) = (try LoneNode(settings: settings), GroupID(1))
+        try node.pass(.seconds(5)) { node.engine.coordinator.reports[group] != nil }
+        let (before, shard) = (node.engine.coordinator, try #require(node.engine.replica(group)))
+        _ = try freeze(node)
+        node.turn { engine in
+            engine.retire(shard)
+            engine.directoryChanged()
+        }
+        #expect((node.engine.replica(group) != nil) == isBroken)
+
+        for (_, request) in try freeze(node).requests(source: "test") { _ = node.ask(request.request) }
+        try node.pass(.seconds(5)) { node.engine.replica(group)?.servingTerm != nil }
+        node.engine.coordinator = before
+        #expect(node.engine.clusterReport().groups.contains { $0.group == group } == isBroken)
+    }
+
     @Test func `a step that does not fit is refused, and changes nothing`() throws {
         let node = try LoneNode()
         let record = try freeze(node).record

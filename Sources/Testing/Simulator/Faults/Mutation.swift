@@ -149,29 +149,23 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 1, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 6, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
         Mutation(
-            "recover-without-every-node", .recoverWithoutEveryNode, 1, "every node answers or is given up",
+            "recover-without-every-node", .recoverWithoutEveryNode, 12, "every node answers or is given up",
             faults: [.recovery]),
-        Mutation("keep-any-log", .keepAnyLog, 1, "a recovery keeps the best remaining log", faults: [.recovery]),
+        Mutation("keep-any-log", .keepAnyLog, 6, "a recovery keeps the best remaining log", faults: [.recovery]),
         Mutation(
-            "take-over-before-durable", .takeOverBeforeDurable, 1,
+            "take-over-before-durable", .takeOverBeforeDurable, 44,
             "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
         Mutation(
-            "campaign-while-frozen", .campaignWhileFrozen, 1, "a frozen replica does not campaign", faults: [.recovery]),
+            "campaign-while-frozen", .campaignWhileFrozen, 13, "a frozen replica does not campaign", faults: [.recovery]),
         Mutation(
-            "follow-directory-while-frozen", .followDirectoryWhileFrozen, 1,
-            "no replica is created or given up while a recovery is decided", faults: [.recovery]),
-        Mutation(
-            "trust-old-reports", .trustOldReports, 1, "reports from before a group's takeover do not count",
+            "accept-other-lineage", .acceptOtherLineage, 12, "nodes of different lineage refuse each other",
             faults: [.recovery]),
-        Mutation(
-            "accept-other-lineage", .acceptOtherLineage, 1, "nodes of different lineage refuse each other",
-            faults: [.recovery]),
-        Mutation("forget-lineage", .forgetLineage, 1, "the lineage is on disk", faults: [.recovery]),
+        Mutation("forget-lineage", .forgetLineage, 22, "the lineage is on disk", faults: [.recovery]),
     ]
 
     private static let executions: [Mutation] = [

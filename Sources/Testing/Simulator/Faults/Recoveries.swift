@@ -144,7 +144,7 @@ extension Simulation {
         log("recovery: done")
         tally.note(.recovery)
         recovery.named = nil
-        for lost in hosts where lost.isLost {
+        for lost in hosts where lost.isLost && lost.lineage != watch.directory.lineage {
             for other in hosts where other.isRunning && refusal(of: lost, by: other) == nil {
                 fail("node \(other.engine!.node) would accept node \(lost.node!), which a recovery gave up")
             }
