@@ -23,7 +23,7 @@ package struct ClusterRecovery: Sendable {
         while !next.isEmpty {
             let trouble = try await send(next.map { ($0, .survey) })
             if answers.isEmpty, let trouble {
-                throw Failure(trouble.code, "\(trouble.message). Name a remaining node with --connect.")
+                throw Failure(trouble.code, "--connect must name a remaining node: \(trouble.message)")
             }
             asked.formUnion(next)
             next = Set(surveys.flatMap(\.peers).map(\.address)).subtracting(asked)
@@ -56,7 +56,7 @@ package struct ClusterRecovery: Sendable {
         } while trouble == nil && ContinuousClock.now < end
         throw OperationFailure(
             .unavailable, trouble == nil ? "timed-out" : "unavailable",
-            "the recovery is not finished: \(trouble?.message ?? "the time is over"). Run the same command again.")
+            "the recovery is not finished (\(trouble?.message ?? "the time is over")). Run the same command again.")
     }
 
     /// Sends the requests at the same time, and keeps the surveys.

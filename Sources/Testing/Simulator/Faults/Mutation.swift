@@ -161,7 +161,8 @@ public struct Mutation: Sendable {
             "take-over-before-durable", .takeOverBeforeDurable, 44,
             "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
         Mutation(
-            "campaign-while-frozen", .campaignWhileFrozen, 13, "a frozen replica does not campaign", faults: [.recovery]),
+            "campaign-while-frozen", .campaignWhileFrozen, 13, "a frozen replica does not campaign", faults: [.recovery]
+        ),
         Mutation(
             "accept-other-lineage", .acceptOtherLineage, 12, "nodes of different lineage refuse each other",
             faults: [.recovery]),
