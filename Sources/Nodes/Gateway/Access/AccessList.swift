@@ -56,7 +56,7 @@ final class AccessList: Sendable {
     private static func read(_ file: String) throws(AccessFileError) -> [UInt8] {
         // Reads to the end, as a pipe has no size.
         guard let handle = FileHandle(forReadingAtPath: file) else {
-            throw AccessFileError("the file of tokens \(file) cannot be read; `holdfast token create` makes one")
+            throw AccessFileError(AccessTokens.whyUnreadable(file))
         }
         var bytes: [UInt8] = []
         while true {
@@ -134,6 +134,17 @@ struct AccessCaller: Hashable, Sendable {
     var role: AccessRole
     var name: String
     var limits: AccessLimits
+}
+
+extension AccessTokens {
+    /// The message for a file of tokens that could not be opened.
+    package static func whyUnreadable(_ file: String) -> String {
+        let isDenied = access(file, R_OK) != 0 && errno == EACCES
+        return "the file of tokens \(file) cannot be read"
+            + (isDenied
+                ? ": user \(geteuid()) has no permission. Give that user the file, or run this as its owner"
+                : "; `holdfast token create` makes one")
+    }
 }
 
 /// Why a file of tokens is invalid.

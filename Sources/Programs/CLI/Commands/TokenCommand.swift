@@ -160,7 +160,7 @@ struct TokenFile {
                     "the file of tokens \(path) cannot be used: it has more than \(AccessTokens.fileBytesMax) bytes")
             }
             if isMade, !FileManager.default.fileExists(atPath: path) { return AccessTokens() }
-            throw .noSuchThing("the file of tokens \(path) cannot be read; `holdfast token create` makes one")
+            throw .noSuchThing(AccessTokens.whyUnreadable(path))
         }
         do throws(JSONError) { return try AccessTokens(json: bytes) } catch {
             throw .usage("the file of tokens \(path) cannot be used: \(error)")
