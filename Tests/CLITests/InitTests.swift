@@ -32,6 +32,16 @@ import Testing
         #expect(throws: Starter.BadName.self) { try Starter(name: name, holdfast: .checkout("/home/src")) }
     }
 
+    @Test func `an application's image runs as Holdfast's own does`() throws {
+        func lastStage(_ dockerfile: String) -> [Substring]? {
+            dockerfile.split(separator: "\nFROM ").last?.split(separator: "\n").filter { !$0.hasPrefix("COPY") }
+        }
+        let own = URL(fileURLWithPath: #filePath + "/../../../deploy/Dockerfile").standardized
+        let files = try Starter(name: "shop", holdfast: .checkout("/src/holdfast")).files
+        let written = try #require(files.first { $0.path == "Dockerfile" }).text.replacing("shop", with: "holdfast")
+        #expect(lastStage(written) == lastStage(try String(contentsOf: own, encoding: .utf8)))
+    }
+
     @Test func `a repository is named as SwiftPM does`() throws {
         for url in ["https://example.org/x/Holdfast.git", "git@example.org:x/holdfast", "ssh://example.org/holdfast/"] {
             #expect(Starter.Source.repository(url: url).identity == "holdfast", "\(url)")

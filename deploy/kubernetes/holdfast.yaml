@@ -1,5 +1,5 @@
-# Three nodes of Holdfast. Read docs/operate/deploy.md before changing the seeds.
-#   kubectl apply -f deploy/kubernetes/holdfast.yaml
+# Three nodes of Holdfast, or of your own program if you change the image. They need the Secrets holdfast-tls and
+# holdfast-tokens: see docs/operate/containers.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,6 +12,7 @@ spec:
   selector: {app: holdfast}
   ports:
     - {name: cluster, port: 7400}
+    - {name: metrics, port: 7480}
 ---
 apiVersion: v1
 kind: Service
@@ -23,6 +24,7 @@ spec:
   selector: {app: holdfast}
   ports:
     - {name: cluster, port: 7400}
+    - {name: https, port: 7480}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -54,7 +56,15 @@ spec:
     spec:
       # Handing over takes up to 3 s, and flushing less.
       terminationGracePeriodSeconds: 30
-      securityContext: {runAsNonRoot: true, runAsUser: 7400, runAsGroup: 7400, fsGroup: 7400}
+      automountServiceAccountToken: false
+      # The variables of these services would begin with HOLDFAST_, as settings do.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 7400
+        runAsGroup: 7400
+        fsGroup: 7400
+        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -68,37 +78,42 @@ spec:
           image: holdfast:latest
           imagePullPolicy: IfNotPresent
           env:
-            # glibc caches 7 freed blocks of each size per thread, but a node frees hundreds at once. This saves a tenth of its processor time.
-            - {name: GLIBC_TUNABLES, value: glibc.malloc.tcache_count=2000}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            # Variables instead of options, so that commands run by `kubectl exec` have them too.
+            - {name: HOLDFAST_CONNECT, value: "$(POD_NAME).holdfast.$(NAMESPACE).svc:7400"}
+            - {name: HOLDFAST_TLS_CA, value: /etc/holdfast/tls/ca.crt}
+            - {name: HOLDFAST_TLS_CERTIFICATE, value: /etc/holdfast/tls/tls.crt}
+            - {name: HOLDFAST_TLS_KEY, value: /etc/holdfast/tls/tls.key}
           args:
             - node
             - --data=/data/journal
             - --listen=0.0.0.0:7400
-            - --advertise=$(POD_NAME).holdfast:7400
-            # For probes, which use the pod's address. The services only expose 7400.
+            - --advertise=$(POD_NAME).holdfast.$(NAMESPACE).svc:7400
             - --http=0.0.0.0:7480
-            - --insecure
+            - --http-tokens=/etc/holdfast/tokens/tokens.json
             # Must be the same list in the same order on every pod, also if there are more pods than seeds.
-            - --seed=holdfast-0.holdfast:7400
-            - --seed=holdfast-1.holdfast:7400
-            - --seed=holdfast-2.holdfast:7400
+            - --seed=holdfast-0.holdfast.$(NAMESPACE).svc:7400
+            - --seed=holdfast-1.holdfast.$(NAMESPACE).svc:7400
+            - --seed=holdfast-2.holdfast.$(NAMESPACE).svc:7400
             - --found
+            - --heal
           ports:
             - {name: cluster, containerPort: 7400}
             - {name: http, containerPort: 7480}
           startupProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http, scheme: HTTPS}
             periodSeconds: 2
             # Replaying a long journal or waiting for seeds takes time.
             failureThreshold: 300
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http, scheme: HTTPS}
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
             failureThreshold: 2
           resources:
@@ -109,6 +124,11 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
+            - {name: tokens, mountPath: /etc/holdfast/tokens, readOnly: true}
+      volumes:
+        - {name: tls, secret: {secretName: holdfast-tls, defaultMode: 0440}}
+        - {name: tokens, secret: {secretName: holdfast-tokens, defaultMode: 0440}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -58,10 +58,11 @@ struct NodeCommand: AsyncParsableCommand {
             (configuration) throws(NodeError) in try GatewayPort(configuration)
         }
         try await checkShards(settings)
+        let heals = settings.heal ?? false
         try await NodeRun(
             configuration: configuration, entrance: entrance, kinds: program.kinds, shards: settings.shards,
             isJSON: output.json,
-            services: { try await program.allServices(of: $0) }
+            services: { try await program.allServices(of: $0) + (heals ? [Healing(node: $0, logger: logger)] : []) }
         ).run()
     }
 
