@@ -11,7 +11,7 @@ import Logging
 /// The settings of `holdfast node`, described by `Setting.all`. Nil means not set.
 struct NodeSettings {
     var data, listen, advertise, http, httpTokens, tlsCA, tlsCertificate, tlsKey, name: String?
-    var insecure, found: Bool?
+    var heal, insecure, found: Bool?
     var seeds, httpOrigins: [String]?
     var shards, httpRequestsMax, retain, retainUnread, checkpointEntries: Int?
     var startTimeoutSeconds, joinTimeoutSeconds, handOverTimeoutSeconds, downAfterSeconds, replaceAfterSeconds: Int?
@@ -41,11 +41,24 @@ struct NodeSettings {
             }
         }
         try checkHTTP()
+        try checkHealing()
         let raft = parts.node.engine.raft
         if heartbeatIntervalMilliseconds != nil, raft.heartbeatInterval * 2 > raft.electionTimeout {
             throw .usage(
                 "heartbeat-interval-milliseconds must be at most half of election-timeout-milliseconds, or "
                     + "every delay causes an election")
+        }
+    }
+
+    /// Refuses now what would fail only once the folder is lost.
+    private func checkHealing() throws(CommandFailure) {
+        guard heal == true else { return }
+        guard (seeds ?? []).count > (found == true ? 1 : 0) else {
+            throw .usage(
+                "--heal needs another node as --seed: without one, a node that lost its folder founds a second cluster")
+        }
+        guard (name ?? "").isEmpty else {
+            throw .usage("--heal needs a generated name, as the lost member keeps its own: leave --name out")
         }
     }
 

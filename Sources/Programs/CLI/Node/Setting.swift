@@ -94,6 +94,9 @@ extension Setting {
         Setting(
             "found", \.found, .flag, sets: \.node.foundsAsFirstSeed,
             "Set on all nodes of a new cluster: the first seed founds it once all seeds run on empty folders."),
+        Setting(
+            "heal", \.heal, .flag, usual: "false",
+            "After joining on an empty folder, remove the silent member that had this node's address."),
         Setting("name", \.name, .text, "name", sets: \.node.name, "The node's name; generated if not set."),
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
