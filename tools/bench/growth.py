@@ -234,6 +234,25 @@ class Growth:
             "| --- | --- | --- | --- | --- |",
             *[f"| {a} | {b:,} | {c:,.0f} | {d:,.0f} | {e:.1f} |" for a, b, c, d, e in lines], ""]
 
+    def sizes(self):
+        """Fixed amounts of work instead of times, so that the machine's speed hardly matters."""
+        lines = ["| one node | memory, KiB | folder after a stop, KiB |", "| --- | --- | --- |"]
+        for shards, counters, rounds in [(10, 0, 0), (1_000, 0, 0), (10, 20_000, 1), (10, 20_000, 3), (10, 100_000, 1)]:
+            counters //= self.scale
+            cluster = self.started("sizes", 1, shards)
+            try:
+                for _ in range(rounds):
+                    cluster.run(INCREMENTS, 64, 3600, counters, extra=["--once"])
+                # Without the program's code, which depends on the build.
+                with open(f"/proc/{cluster.processes[0].pid}/status") as status:
+                    memory = next(int(line.split()[1]) for line in status if line.startswith("RssAnon"))
+                cluster.processes.pop().stop(signal.SIGTERM)
+            finally:
+                cluster.stop()
+            lines.append(
+                f"| {shards:,} shards, {counters:,} counters, {counters * rounds:,} events | {memory:,} | {self.folder_bytes(cluster) >> 10:,} |")
+        return lines + [""]
+
     # What entities do by themselves: nodes of the examples' program.
 
     def send(self, cluster, kind, command, payload, callers=256, seconds=3600, keys=systems.KEYS, once=False):
@@ -405,7 +424,7 @@ LATENESS = """
       FROM journal WHERE type = 2 AND typeof(events) = 'text' AND (events LIKE '[{"placed"%' OR events LIKE '[{"expired"%'))
     SELECT gone.recorded_at - here.recorded_at - ?, gone.recorded_at FROM found AS here JOIN found AS gone USING (entity) WHERE here.placed AND NOT gone.placed"""
 
-ALL = ["hot", "journal", "counters", "shards", "idle", "restart", "takeover", "memory", "disk", "transfers", "timers", "lateness", "versions"]
+ALL = ["hot", "journal", "counters", "shards", "idle", "restart", "takeover", "memory", "disk", "sizes", "transfers", "timers", "lateness", "versions"]
 
 
 def main():
