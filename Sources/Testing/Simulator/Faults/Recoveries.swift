@@ -40,6 +40,7 @@ extension Simulation {
     }
 
     private func lose(_ host: SimulatedHost) {
+        if host.isRunning { tally.note(.crash) }
         crash(host, isNoticed: chance(3, of: 4), because: "its machine is lost")
         (host.isGone, host.isLost) = (true, true)
         operatorTasks.open.removeAll { $0.goal == .join(host: host.number) }
@@ -142,7 +143,6 @@ extension Simulation {
 
     private func recovered() {
         log("recovery: done")
-        tally.note(.recovery)
         recovery.named = nil
         for lost in hosts where lost.isLost && lost.lineage != watch.directory.lineage {
             for other in hosts where other.isRunning && refusal(of: lost, by: other) == nil {
@@ -166,6 +166,7 @@ extension Simulation {
     /// The record is final: every remaining disk must be frozen, and the report must be true. What it gives up no
     /// longer counts as committed.
     private func checkTakeovers(of plan: RecoveryPlan) {
+        tally.note(.recovery)
         let record = plan.record
         let members = recovery.surveys[record.takeovers[0].node]!.members.filter { $0.status != .removed }
         for host in hosts
