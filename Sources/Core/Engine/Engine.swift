@@ -36,6 +36,7 @@ public final class Engine {
     @exclusivity(unchecked) var router = Router()
     var membership = Membership()
     var coordinator = Coordinator()
+    var copyBudget = CopyBudget()
     var reporter: Reporter
     var addressBook: AddressBook
 
@@ -252,7 +253,8 @@ extension Engine {
         watchDisk()
         expireFences()
         expireRequests()
-        expireSendings()
+        resumeCopies(after: gap)
+        advanceSendings()
         for replica in replicas {
             // It has waited for the cluster's migration.
             if replica.servingTerm == nil, replica.raft.isServing { followRole(replica) }

@@ -8,6 +8,12 @@ public struct EngineSettings: Sendable {
     public var raft = RaftSettings()
     public var shard = ShardSettings()
     public var plan = PlanSettings()
+    /// The rack or data centre of this node. The replicas of a shard go to different zones.
+    public var zone: String?
+    /// The zone whose nodes own the shards while they are up. Use the same on every node.
+    public var preferredZone: String?
+    /// Bytes a second that this node reads from its journal for new replicas. Must exceed what a shard writes.
+    public var copyBytesPerSecondMax = 64 << 20
     /// The versions of Holdfast's own formats that this node supports. A cluster that it founds starts with the newest.
     public var formats: ClosedRange<UInt32> = FormatVersion.oldest...FormatVersion.newest
     /// The interval of `tick`.

@@ -44,10 +44,10 @@ extension Engine {
         }
         if !taken.durableMessages.isEmpty { sendOnceDurable(taken.durableMessages, group) }
         for load in taken.loads {
-            outputs.entryLoads.append(
+            loadEntries(
                 EngineOutputs.EntryLoad(
                     group: group, peer: load.peer, from: load.from, through: load.through,
-                    bytesMax: settings.catchUpBytesMax))
+                    bytesMax: settings.catchUpBytesMax), of: replica)
         }
         for peer in taken.snapshotsWanted {
             outputs.checkpointLoads.append(EngineOutputs.CheckpointLoad(group: group, peer: peer))
@@ -117,6 +117,7 @@ extension Engine {
     /// Entries from the journal for a follower that is far behind; empty if they could not be read.
     public func entriesLoaded(_ group: GroupID, for peer: NodeID, _ entries: [Entry], previousTerm: Term) {
         guard let replica = replica(group) else { return }
+        if replica.isCopied(to: peer) { copyBudget.spend(entries.reduce(0) { $0 + $1.payload.count }) }
         step(replica) { raft, outputs in
             raft.entriesLoaded(entries, previousTerm: previousTerm, for: peer, now: now, into: &outputs)
         }

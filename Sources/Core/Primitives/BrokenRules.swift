@@ -73,6 +73,13 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let keepForwarded = BrokenRules(48)
     package static let trustAfterReroute = BrokenRules(49)
 
+    // Placement.
+    package static let ignoreZones = BrokenRules(100)
+    package static let ignoreZonesOfVoters = BrokenRules(101)
+    package static let ignorePreferredZone = BrokenRules(102)
+    package static let ignoreKinds = BrokenRules(103)
+    package static let ignoreCopysets = BrokenRules(104)
+
     // Executions that crash processes.
     package static let ignoreSuspects = BrokenRules(58)
     package static let condemnWithoutProof = BrokenRules(59)

@@ -128,6 +128,8 @@ extension Engine {
                 var named = command
                 named.caller = name
                 request = .command(named)
+            } else if case .cluster(.directory(let body)) = request {
+                request = attributed(body, to: name)
             }
             admit(
                 OpenRequest(

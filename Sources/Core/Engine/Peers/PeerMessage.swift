@@ -26,6 +26,8 @@ enum PeerMessage {
     case kinds([String])
     /// The problems that the sender has found, as JSON. From version 3 on.
     case problems([UInt8])
+    /// The sender's zone, if it has one; from version 3 on.
+    case zone(Zone?)
     /// What the sender's wall clock says.
     case clock(WallTime)
     /// The coordinator's order to the leader of a group.
@@ -97,6 +99,10 @@ extension ByteWriter {
         case .clock(let wall):
             write(UInt8(11))
             write(wall.milliseconds)
+        case .zone(let zone):
+            write(UInt8(14))
+            writeShort(zone?.name ?? "")
+            write(zone?.isPreferred ?? false)
         case .kinds(let kinds):
             write(UInt8(10))
             write(UInt16(kinds.count))
@@ -197,6 +203,9 @@ extension ByteReader {
         case 8:
             return .checkpointProgress(GroupID(try read()), index: try readIndex(), bytes: try read())
         case 9: return .checkpointHeld(GroupID(try read()), index: try readIndex())
+        case 14:
+            let zone = Zone(name: try readShortString(), isPreferred: try readBool())
+            return .zone(zone.name.isEmpty ? nil : zone)
         case 10:
             let count = try read(UInt16.self)
             var kinds: [String] = []

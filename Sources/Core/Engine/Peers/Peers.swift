@@ -173,6 +173,7 @@ extension Engine {
         let isRestarted = link.connected(startCounter: startCounter, version: version)
         hear(peer)
         post(.kinds(ownKinds), to: peer)
+        tellZone(to: peer)
         if isRestarted { loseForwarded(to: peer) }
         crashGuard.reached(peer, start: link.startCounter)
         for replica in replicas {
@@ -257,6 +258,7 @@ extension Engine {
         case .reply(let id, let response): forwardedReply(id, response, from: peer)
         case .kinds(let kinds): peers[peer]?.runs(kinds)
         case .problems(let json): problemList.heard(json, from: peer, now: now)
+        case .zone(let zone): membership.heard(zone, from: peer)
         case .clock(let wall): peers[peer]?.clock = (wall, now)
         case .report(let reports): coordinator.heard(reports, now: now)
         case .order(let order): obey(order)

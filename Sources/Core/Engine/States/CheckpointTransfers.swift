@@ -37,6 +37,14 @@ extension Engine {
         guard var sending = replica.transfers.sendings[peer] else { return }
         while sending.sent < sending.bytes.count, sending.sent - sending.received < settings.checkpointWindowBytes {
             let end = min(sending.bytes.count, sending.sent + settings.checkpointPieceBytes)
+            if replica.isCopied(to: peer) {
+                guard !copyBudget.isSpent else {
+                    // The follower owes no answer, so the transfer is not stale.
+                    if sending.sent == sending.received { sending.lastProgress = now }
+                    break
+                }
+                copyBudget.spend(end - sending.sent)
+            }
             let piece = CheckpointPiece(
                 index: sending.point.index, term: sending.point.term, digest: sending.digest,
                 total: UInt64(sending.bytes.count), offset: UInt64(sending.sent),
@@ -70,13 +78,14 @@ extension Engine {
         replica.raft.snapshotSent(to: peer, point: sending.point)
     }
 
-    /// Pieces were lost with a connection, or this node leads no more. The group asks again if it must.
-    func expireSendings() {
+    /// Sends what waited for `CopyBudget`. Gives up if pieces were lost with a connection, or this node leads no more:
+    /// the group asks again if it must.
+    func advanceSendings() {
         for replica in replicas where !replica.transfers.sendings.isEmpty {
             for peer in replica.transfers.sendings.keys.sorted() {
                 let isStale = now - replica.transfers.sendings[peer]!.lastProgress > settings.checkpointPatience
-                guard isStale || replica.raft.role != .leader else { continue }
-                abandonSending(of: replica, to: peer)
+                if isStale || replica.raft.role != .leader { abandonSending(of: replica, to: peer) }
+                sendPieces(of: replica, to: peer)
             }
         }
     }

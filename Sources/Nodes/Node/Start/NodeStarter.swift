@@ -55,10 +55,11 @@ struct NodeStarter: Sendable {
                 "the seed \(seed) is no node's address: it means every address of this machine. Name the host of a node"
             )
         }
-        if !configuration.name.isEmpty {
-            do throws(DirectoryRefusal) { try Names.checkNode(configuration.name) } catch {
-                throw NodeError(error.code, error.message)
-            }
+        do throws(DirectoryRefusal) {
+            if !configuration.name.isEmpty { try Names.checkNode(configuration.name) }
+            try Names.checkZone(configuration.engine.zone, preferred: configuration.engine.preferredZone)
+        } catch {
+            throw NodeError(error.code, error.message)
         }
         let security = try await loadSecurity(listen)
         _ = try advertised(listen, seeds, security)

@@ -16,7 +16,8 @@ struct NodeSettings {
     var shards, httpRequestsMax, retain, retainUnread, checkpointEntries: Int?
     var startTimeoutSeconds, joinTimeoutSeconds, handOverTimeoutSeconds, downAfterSeconds, replaceAfterSeconds: Int?
     var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
-    var logLevelName: String?
+    var logLevelName, zone, preferredZone: String?
+    var copyBytesPerSecond: Int?
 
     var logLevel: Logger.Level? { logLevelName.flatMap { Logger.Level(rawValue: $0) } }
 

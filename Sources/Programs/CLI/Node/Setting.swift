@@ -99,6 +99,16 @@ extension Setting {
             "After joining on an empty folder, remove the silent member that had this node's address."),
         Setting("name", \.name, .text, "name", sets: \.node.name, "The node's name; generated if not set."),
         Setting(
+            "zone", \.zone, .text, "name", "The node's rack or data centre; a shard's replicas go to different zones."
+        ) { $0.node.engine.zone = $1 },
+        Setting(
+            "preferred-zone", \.preferredZone, .text, "name",
+            "The zone whose nodes own the shards while they are up; the same on every node."
+        ) { $0.node.engine.preferredZone = $1 },
+        Setting(
+            "copy-bytes-per-second", \.copyBytesPerSecond, .number(1 << 16...1 << 40), "bytes",
+            sets: \.node.engine.copyBytesPerSecondMax, "The most that the node sends to new replicas of its shards."),
+        Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
             usual: "what the cluster has, or \(NodeRun.shardsByDefault)",
             "Shards of each kind; fixed once the kind is registered."),
