@@ -24,6 +24,7 @@ extension ClusterModel {
             }
             switch step {
             case .propose(let command): propose(command)
+            case .setCopysets(let sets): directory.apply(.copysetsChanged(copysets: sets))
             case .order(let order):
                 pending.append((order, 0))
                 carryOut(order)

@@ -20,7 +20,7 @@ extension ClusterModel {
                 // For both replicas and leaders; a chain of moves is not interrupted.
                 let most = 2 * settings.placementsMax + directory.members.count
                 if placements.count > most { note("places \(placements.count) shards at once") }
-            case .propose: break
+            case .propose, .setCopysets: break
             case .order(let order):
                 if !touched.insert(order.group).inserted { note("orders twice: \(order)") }
                 if placed.contains(order.group) { note("orders and places in one round: \(order)") }

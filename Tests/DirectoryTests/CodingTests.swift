@@ -47,6 +47,15 @@ struct CodingTests {
                 #"{"configurationsReported":{"configurations":[{"group":1,"index":7,"voters":[1],"learners":[2]}]}}"#
             ),
             (.directoryVotersChanged(voters: nodes(1, 2, 3)), #"{"directoryVotersChanged":{"voters":[1,2,3]}}"#),
+            (
+                .zoneChanged(node: NodeID(2), zone: "a", isPreferred: true, time: 5),
+                #"{"zoneChanged":{"node":2,"zone":"a","isPreferred":true,"time":5}}"#
+            ),
+            (.copysetsChanged(copysets: [nodes(1, 2, 3)]), #"{"copysetsChanged":{"copysets":[[1,2,3]]}}"#),
+            (
+                .acted(act: OperatorAct(time: 5, caller: "ops", source: "http", action: "remove", subject: "node 3")),
+                #"{"acted":{"act":{"time":5,"caller":"ops","source":"http","action":"remove","subject":"node 3"}}}"#
+            ),
         ]
         for (event, json) in golden {
             #expect(try text(event) == json)

@@ -41,6 +41,23 @@ extension DirectoryState {
         try perform(.setStatus(node: NodeID(UInt32(number)), status: .up))
     }
 
+    /// Puts node `number` in a zone; `-` is none.
+    mutating func locate(_ number: Int, in letter: Character?, isPreferred: Bool = false, at time: WallTime = .zero) {
+        let zone = letter.flatMap { $0 == "-" ? nil : Zone(name: String($0), isPreferred: isPreferred) }
+        if let event = zoneChange(of: NodeID(UInt32(number)), to: zone, at: time.milliseconds) { apply(event) }
+    }
+
+    /// Sorted, as in `aab`.
+    func zones(of nodes: [NodeID]) -> String { nodes.map { member($0)?.zone?.name ?? "-" }.sorted().joined() }
+
+    /// The largest difference between two nodes that are up, within one kind.
+    func kindSpread(_ holders: (ShardRecord) -> [NodeID?]) -> Int {
+        kinds.map { kind in
+            let held = shards.filter { $0.kind == kind.name }.flatMap(holders)
+            return range(membersUp.map { member in held.count { $0 == member.id } })
+        }.max() ?? 0
+    }
+
     func placement(_ group: UInt32) -> ShardPlacement? {
         shard(GroupID(group)).map {
             ShardPlacement(

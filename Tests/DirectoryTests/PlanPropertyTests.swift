@@ -28,6 +28,7 @@ struct PlanPropertyTests {
         #expect(model.violations.isEmpty, "seed \(seed): \(model.violations.prefix(5))")
         #expect(model.unfinished().isEmpty, "seed \(seed): \(model.unfinished().prefix(5))")
         #expect(model.replicaSpread <= 1, "seed \(seed): \(model.directory.spread.replicas)")
+        #expect(model.directory.kindSpread { $0.replicas } <= 1, "seed \(seed)")
         #expect(model.leaderSpread <= 1, "seed \(seed): \(model.directory.spread.leaders)")
     }
 

@@ -25,6 +25,34 @@ struct PlanStormTests {
         }
     }
 
+    @Test("With zones and copysets, too, it comes to rest, with every shard in as many zones as there are")
+    func zonedStorm() throws {
+        for seed in PlanPropertyTests.seeds {
+            var model = try PlanPropertyTests.settled(seed, nodes: 5...11)
+            try model.directory.perform(.finalizeFormat(floor: FormatVersion.third))
+            model.faultPercent = 25
+            if seed % 2 == 0 { tighten(&model.settings) }
+            for _ in 0..<6 {
+                try disturb(&model)
+                for member in model.directory.members where member.zone == nil {
+                    let zone = "abcde".prefix(Int(seed % 5) + 1).randomElement(using: &model.generator)
+                    model.directory.locate(Int(member.id.rawValue), in: zone)
+                }
+                for _ in 0..<Int.random(in: 0...20, using: &model.generator) { model.round() }
+            }
+            model.faultPercent = 0
+            for member in model.directory.members where !model.isAlive(member.id) { model.revive(member.id) }
+            #expect(model.converge(within: 1_500) != nil, "seed \(seed): \(model.lastPlan)")
+            #expect(model.violations + model.unfinished() == [], "seed \(seed)")
+            let state = model.directory
+            let zones = min(3, Set(state.zones(of: model.hosts)).count)
+            for replicas in Set(state.shards.map(\.replicas)) {
+                #expect(Set(state.zones(of: replicas)).count == zones, "seed \(seed)")
+                #expect(state.copysets.isEmpty || state.copysets.contains(where: Set(replicas).isSubset), "seed \(seed)")
+            }
+        }
+    }
+
     /// Limits so low that every plan reaches them.
     private func tighten(_ settings: inout PlanSettings) {
         settings.placementsMax = 3

@@ -30,6 +30,7 @@ struct PlanTests {
                 placements.map {
                     "place \($0.group) on \($0.replicas), leader \($0.preferredLeader.map { "\($0)" } ?? "none")"
                 }.joined(separator: "; ")
+            case .setCopysets: "\(step)"
             case .propose(let command): "\(command)"
             case .order(let order): "group \(order.group): \(order.action)"
             }

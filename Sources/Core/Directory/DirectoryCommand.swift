@@ -60,6 +60,10 @@ public enum DirectoryEvent: Hashable, Codable, Sendable {
     case effectsResumed(handler: String)
     case timersHeld(before: Int64)
     case timersReleased
+    /// From format 3 on, like the following. `time` is in milliseconds since 1970.
+    case zoneChanged(node: NodeID, zone: String?, isPreferred: Bool, time: Int64)
+    case copysetsChanged(copysets: [[NodeID]])
+    case acted(act: OperatorAct)
 }
 
 /// Why the directory refused a command. Nothing has changed.

@@ -26,6 +26,12 @@ public struct DirectoryState: Hashable, Codable, Sendable {
     public internal(set) var pausedEffects: [String]
     /// Timers that were due before this, in milliseconds since 1970, wait for an operator; nil if none do.
     public internal(set) var timersHeldBefore: Int64?
+    /// See `Copysets`. Empty while all nodes make one set.
+    package internal(set) var copysets: [[NodeID]] = []
+    /// When a member's zone last got another name, in milliseconds since 1970.
+    var zoneRenamedAt: Int64?
+    /// What operators did, oldest first; at most `actsMax`.
+    package internal(set) var acts: [OperatorAct] = []
 
     /// The directory before its first event.
     public init() {
@@ -71,7 +77,12 @@ extension DirectoryState {
     /// How many replicas each shard of a kind can have on the members that are up.
     public func copies(of kind: KindRecord) -> Int { min(kind.replication, membersUp.count) }
     /// How many voters the directory's group should have with the members that are up.
-    public var directoryVotersWanted: Int { Planner.directoryVoterCount(members: membersUp.count) }
+    public var directoryVotersWanted: Int {
+        let zones = ZoneMap(members)
+        let present = members.filter { $0.status == .up || $0.status == .down }
+        return min(
+            zones.directoryVoterCount(among: membersUp.map(\.id)), zones.directoryVoterCount(among: present.map(\.id)))
+    }
 
     public func kind(_ name: String) -> KindRecord? {
         kinds.first { $0.name == name }
@@ -121,7 +132,7 @@ extension DirectoryState {
     private enum CodingKeys: String, CodingKey {
         case recoveries
         case cluster, members, kinds, shards, directoryVoters, nextNode, nextGroup, formatFloor, pausedEffects,
-            timersHeldBefore
+            timersHeldBefore, copysets, zoneRenamedAt, acts
     }
 
     public init(from decoder: any Decoder) throws {
@@ -137,6 +148,9 @@ extension DirectoryState {
         formatFloor = try values.decodeIfPresent(UInt32.self, forKey: .formatFloor) ?? FormatVersion.first
         pausedEffects = try values.decodeIfPresent([String].self, forKey: .pausedEffects) ?? []
         timersHeldBefore = try values.decodeIfPresent(Int64.self, forKey: .timersHeldBefore)
+        copysets = try values.decodeIfPresent([[NodeID]].self, forKey: .copysets) ?? []
+        zoneRenamedAt = try values.decodeIfPresent(Int64.self, forKey: .zoneRenamedAt)
+        acts = try values.decodeIfPresent([OperatorAct].self, forKey: .acts) ?? []
     }
 
     public func encode(to encoder: any Encoder) throws {
@@ -152,6 +166,9 @@ extension DirectoryState {
         if formatFloor > FormatVersion.first { try values.encode(formatFloor, forKey: .formatFloor) }
         if !pausedEffects.isEmpty { try values.encode(pausedEffects, forKey: .pausedEffects) }
         try values.encodeIfPresent(timersHeldBefore, forKey: .timersHeldBefore)
+        if !copysets.isEmpty { try values.encode(copysets, forKey: .copysets) }
+        try values.encodeIfPresent(zoneRenamedAt, forKey: .zoneRenamedAt)
+        if !acts.isEmpty { try values.encode(acts, forKey: .acts) }
     }
 
     /// The events that carry out `command`; none if nothing is left to do.
@@ -256,10 +273,18 @@ extension DirectoryState {
             timersHeldBefore = moment
         case .timersReleased:
             timersHeldBefore = nil
+        case .zoneChanged(let node, let name, let isPreferred, let time):
+            let offset = existing(node)
+            if let former = members[offset].zone, former.name != name { zoneRenamedAt = time }
+            members[offset].zone = name.map { Zone(name: $0, isPreferred: isPreferred) }
+        case .copysetsChanged(let sets):
+            copysets = sets
+        case .acted(let act):
+            append(act)
         }
     }
 
-    private mutating func applyKind(_ kind: KindRecord, _ voters: [[NodeID]]) {
+    mutating func applyKind(_ kind: KindRecord, _ voters: [[NodeID]]) {
         precondition(
             kind.firstGroup == nextGroup && voters.count == kind.shards,
             "\(kind.name) of \(kind.shards) shards with \(voters.count) placements begins at \(kind.firstGroup), next is \(nextGroup)"

@@ -14,6 +14,8 @@ public struct Member: Hashable, Codable, Sendable {
     /// Random for each process: distinguishes a repeated message about one start from another start of a copied folder.
     public var process: UniqueID
     public var status: MemberStatus
+    /// As of its newest start; nil if it has none.
+    package var zone: Zone?
 
     public init(
         id: NodeID, name: String, address: NodeAddress, file: UniqueID, startCounter: UInt64, process: UniqueID,

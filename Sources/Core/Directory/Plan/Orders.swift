@@ -109,8 +109,11 @@ extension Planner {
         guard !surplus.isEmpty else { return nil }
         // Lost nodes are wanted only if there is no spare for them, and nobody waits for them.
         let keeping = voters.count { !view($0).isLost }
-        // Dead nodes go first, as they only make majorities harder.
-        let deadFirst = surplus.filter { !isAlive($0) } + surplus.filter { isAlive($0) }
+        // Dead nodes go first, as they only make majorities harder. Then those of the zone with the most voters, so that
+        // no zone keeps a majority while the next replica is copied.
+        let most = surplus.filter(isAlive).map { zones.count(group.voters, beside: $0) }.max()
+        let deadFirst =
+            surplus.filter { !isAlive($0) } + surplus.filter { isAlive($0) && zones.count(group.voters, beside: $0) == most }
         for node in deadFirst where node != group.leader {
             if let order = order(group, .remove(node: node, keeping: keeping)) { return order }
         }

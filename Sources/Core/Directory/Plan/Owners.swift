@@ -1,189 +1,137 @@
 import HoldfastPrimitives
 
-extension Planner {
-    /// The shards that get another preferred leader, by offset: the node that an operator chose, if possible, otherwise
-    /// an even spread.
-    func preferredLeaders(_ plan: ReplicaPlan) -> [NodeID?] {
-        var result: [NodeID?] = Array(repeating: nil, count: directory.shards.count)
-        guard needsLeaders(plan) else { return result }
-
-        // Removed members would only make the tables larger.
-        let present = nodes.filter { $0.status != .removed }
-        var dense = Array(repeating: -1, count: nodes.count)
-        for (number, node) in present.enumerated() { dense[node.id.slot] = number }
-        var balance = EvenAssignment(loads: Array(repeating: 0, count: present.count))
-        for (offset, shard) in directory.shards.enumerated() {
-            let candidates = plan.replicas(offset).filter { view($0).canLead && view($0).runs(shard.kind) }
-            if let pinned = pin(shard, candidates) {
-                balance.add(at: dense[pinned.slot])
-            } else {
-                let leader = shard.preferredLeader.flatMap { candidates.contains($0) ? $0 : nil }
-                balance.add(at: leader.map { dense[$0.slot] }, candidates: candidates.map { dense[$0.slot] })
-            }
-        }
-        balance.balance(changesMax: settings.placementsMax)
-        for (offset, shard) in directory.shards.enumerated() {
-            guard let leader = balance.node(of: offset).map({ present[$0].id }) else { continue }
-            if leader != shard.preferredLeader { result[offset] = leader }
-        }
-        return result
-    }
-
-    private func pin(_ shard: ShardRecord, _ candidates: [NodeID]) -> NodeID? {
-        shard.pinnedLeader.flatMap { candidates.contains($0) ? $0 : nil }
-    }
-
-    /// Whether a shard could have a leader and has none, or two nodes differ by more than one.
-    private func needsLeaders(_ plan: ReplicaPlan) -> Bool {
-        var led = Array(repeating: 0, count: nodes.count)
-        var canBeLed = Array(repeating: false, count: nodes.count)
-        for (offset, shard) in directory.shards.enumerated() {
-            let replicas = plan.replicas(offset)
-            var hasCandidate = false
-            for node in replicas where view(node).canLead && view(node).runs(shard.kind) {
-                canBeLed[node.slot] = true
-                hasCandidate = true
-            }
-            guard hasCandidate else { continue }
-            guard let leader = shard.preferredLeader, replicas.contains(leader), view(leader).canLead,
-                view(leader).runs(shard.kind)
-            else {
-                return true
-            }
-            if let pinned = shard.pinnedLeader, pinned != leader, replicas.contains(pinned), view(pinned).canLead,
-                view(pinned).runs(shard.kind)
-            {
-                return true
-            }
-            led[leader.slot] += 1
-        }
-        let counts = led.indices.filter { canBeLed[$0] }.map { led[$0] }
-        return (counts.max() ?? 0) - (counts.min() ?? 0) >= 2
-    }
-}
-
-/// Assigns items to candidates so that no node gets two more than another, if possible.
+/// Which replica should own each shard. The rules, strongest first: the node that an operator chose; the preferred
+/// zone; each kind is spread evenly; the total is spread evenly.
 ///
-/// The items are shards that need a leader, or replicas that need a host. As each item has its own candidates,
-/// balancing may need a chain of moves: A gives an item to B, and B another one to C. Each step uses a shortest chain
-/// from a fuller node to one with at least two items fewer. Without such a chain, the assignment is as even as possible
-/// (Harvey, Ladner, Lovász, Tamir: Semi-matchings for bipartite graphs and load balancing, 2006). Nothing moves while
-/// the loads differ by at most one.
-struct EvenAssignment {
-    /// In the order in which they were added.
-    private var items: [Item] = []
-    /// Items per node, including those that cannot move.
-    private(set) var loads: [Int]
-    /// Movable items by node.
-    private var held: [[Int]]
-    /// `edges[from × nodes + to]`: how many items of `from` could go to `to`.
-    private var edges: [Int]
-    private let nodes: Int
-    /// How many items are not at their original node.
-    private(set) var changes = 0
+/// As each shard has its own candidates, balancing may need a chain of moves: A gives a shard to B, and B another one
+/// to C. Without a chain from any node to one with two shards fewer, the spread is as even as possible (Harvey, Ladner,
+/// Lovász, Tamir: Semi-matchings for bipartite graphs and load balancing, 2006).
+struct OwnerPlan {
+    /// By the shard's offset; nil without a candidate.
+    private(set) var owners: [NodeID?]
+    private(set) var candidates: [[NodeID]] = []
+    private(set) var kindOf: [Int] = []
+    private(set) var counts: ShardCounts
+    /// The nodes that could own any shard.
+    private(set) var nodes: [NodeID] = []
+    /// Offsets by kind and `NodeID.slot`.
+    private var owned: [[[Int]]]
+    private let original: [NodeID?]
+    private var changesLeft: Int
 
-    private struct Item {
-        var node: Int?
-        var original: Int?
-        /// Empty if the item cannot move.
-        var candidates: [Int]
-    }
+    private typealias Move = (offset: Int, to: NodeID)
 
-    /// - Parameter loads: the existing load of each node, by node number.
-    init(loads: [Int]) {
-        nodes = loads.count
-        self.loads = loads
-        held = Array(repeating: [], count: nodes)
-        edges = Array(repeating: 0, count: nodes * nodes)
-    }
-
-    /// Adds an item that must be at one of its candidates. Without candidates it stays at `node`.
-    mutating func add(at node: Int?, candidates: [Int] = []) {
-        let item = items.count
-        items.append(Item(node: nil, original: node, candidates: candidates))
-        if let node { take(item, node) }
-    }
-
-    func node(of item: Int) -> Int? { items[item].node }
-
-    /// Finds nodes for items without one, then evens out, until `changesMax` items have changed.
-    mutating func balance(changesMax: Int) {
-        for item in items.indices where items[item].node == nil && !items[item].candidates.isEmpty {
-            guard changes < changesMax else { return }
-            // The candidates are not empty.
-            let node = items[item].candidates.min { (loads[$0], $0) < (loads[$1], $1) }!
-            take(item, node)
+    init(_ directory: DirectoryState, _ replicas: [[NodeID]], _ views: [NodeView], _ settings: PlanSettings) {
+        original = directory.shards.map(\.preferredLeader)
+        owners = Array(repeating: nil, count: original.count)
+        counts = ShardCounts(directory)
+        owned = Array(repeating: Array(repeating: [], count: views.count), count: directory.kinds.count)
+        changesLeft = settings.placementsMax
+        let isPreferred = directory.members.map {
+            $0.zone?.isPreferred == true && !settings.broken.contains(.ignorePreferredZone)
         }
-        while changes < changesMax, evenOut() {}
+        var isCandidate = Array(repeating: false, count: views.count)
+        for (number, kind) in directory.kinds.enumerated() {
+            let canLead = views.map { $0.canLead && $0.runs(kind.name) }
+            for offset in kind.offsets {
+                var able = replicas[offset]
+                able.removeAll { !canLead[$0.slot] }
+                if let pinned = directory.shards[offset].pinnedLeader, able.contains(pinned) { able = [pinned] }
+                if able.contains(where: { isPreferred[$0.slot] }) { able.removeAll { !isPreferred[$0.slot] } }
+                for node in able { isCandidate[node.slot] = true }
+                candidates.append(able)
+                kindOf.append(settings.broken.contains(.ignoreKinds) ? 0 : number)
+                if let owner = original[offset], able.contains(owner) { make((offset, owner)) }
+            }
+        }
+        nodes = views.map(\.id).filter { isCandidate[$0.slot] }
+    }
+
+    private mutating func make(_ move: Move) {
+        let kind = kindOf[move.offset]
+        if let former = owners[move.offset] {
+            counts.add(-1, former, kind)
+            owned[kind][former.slot].removeAll { $0 == move.offset }
+            if former != original[move.offset] { changesLeft += 1 }
+        }
+        owners[move.offset] = move.to
+        counts.add(1, move.to, kind)
+        owned[kind][move.to.slot].append(move.offset)
+        if move.to != original[move.offset] { changesLeft -= 1 }
+    }
+
+    /// Finds owners for the shards without one, then evens out.
+    /// - Parameter only: the one kind whose owners may change.
+    mutating func evenOut(only: Int? = nil) {
+        let kinds = only.map { $0..<$0 + 1 } ?? owned.indices
+        for offset in owners.indices where owners[offset] == nil && changesLeft > 0 {
+            let kind = kindOf[offset]
+            if let node = candidates[offset].min(by: { counts[$0, kind] < counts[$1, kind] }) { make((offset, node)) }
+        }
+        for kind in kinds {
+            while changesLeft > 0, let chain = chain(by: { counts[$0, kind].kind }, { handovers(of: kind, from: $0) }) {
+                for move in chain { make(move) }
+            }
+        }
+        while changesLeft > 0, let chain = chain(by: counts.total, { evenHandovers(of: kinds, from: $0) }) {
+            for move in chain { make(move) }
+        }
     }
 
     // MARK: - Chains
 
-    private mutating func evenOut() -> Bool {
-        guard let least = loads.indices.filter({ isInPlay($0) }).map({ loads[$0] }).min() else { return false }
-        let sources = loads.indices.filter { loads[$0] >= least + 2 }.sorted { (loads[$1], $0) < (loads[$0], $1) }
+    /// Moves after which `to` has one shard more, the node that they start from one fewer, and all others as many.
+    private typealias Chain = (to: NodeID, moves: [Move])
+
+    /// A shortest chain from the fullest node that has one to a node with at least two shards fewer.
+    private func chain(by count: (NodeID) -> Int, _ links: (NodeID) -> [Chain]) -> [Move]? {
+        guard let least = nodes.map(count).min() else { return nil }
+        let sources = nodes.filter { count($0) >= least + 2 }
+            .sorted { (count($0), counts.total($0)) > (count($1), counts.total($1)) }
+        // What was of no use to a fuller node is of no use to the next.
+        var seen: Set<NodeID> = []
         for source in sources {
-            if let chain = chain(from: source) {
-                for (from, to) in zip(chain, chain.dropFirst()) { hand(from, to) }
-                return true
-            }
-        }
-        return false
-    }
-
-    private func isInPlay(_ node: Int) -> Bool {
-        loads[node] > 0 || (0..<nodes).contains { edges[$0 * nodes + node] > 0 }
-    }
-
-    /// A shortest chain from `source` to a node with at least two items fewer.
-    private func chain(from source: Int) -> [Int]? {
-        var cameFrom = Array(repeating: -1, count: nodes)
-        cameFrom[source] = source
-        var queue = [source]
-        var head = 0
-        while head < queue.count {
-            let node = queue[head]
-            head += 1
-            for next in 0..<nodes where cameFrom[next] < 0 && edges[node * nodes + next] > 0 {
-                cameFrom[next] = node
-                if loads[next] + 2 <= loads[source] { return path(to: next, cameFrom) }
-                queue.append(next)
-            }
+            func isGoal(_ node: NodeID) -> Bool { count(node) + 2 <= count(source) }
+            let ends = search(from: source, &seen, links, until: isGoal).filter { isGoal($0.to) }
+            let best = ends.min { (count($0.to), counts.total($0.to)) < (count($1.to), counts.total($1.to)) }
+            if let best { return best.moves }
         }
         return nil
     }
 
-    private func path(to end: Int, _ cameFrom: [Int]) -> [Int] {
-        var path = [end]
-        while let first = path.first, cameFrom[first] != first { path.insert(cameFrom[first], at: 0) }
-        return path
+    /// Breadth first: a shortest chain to each node.
+    private func search(
+        from source: NodeID, _ seen: inout Set<NodeID>, _ links: (NodeID) -> [Chain], until isGoal: (NodeID) -> Bool
+    ) -> [Chain] {
+        guard seen.insert(source).inserted else { return [] }
+        var found: [Chain] = [(source, [])]
+        var next = 0
+        while next < found.count {
+            let new = links(found[next].to).filter { seen.insert($0.to).inserted }
+            found += new.map { ($0.to, found[next].moves + $0.moves) }
+            if new.contains(where: { isGoal($0.to) }) { break }
+            next += 1
+        }
+        return found
     }
 
-    private mutating func hand(_ from: Int, _ to: Int) {
-        // Prefer an item that has been moved already, so that fewer items change.
-        let able = held[from].filter { items[$0].candidates.contains(to) }
-        // The edge on the chain says that there is one.
-        let item = able.first { items[$0].original == to } ?? able.first { items[$0].original != from } ?? able[0]
-        release(item, from)
-        take(item, to)
+    /// One shard for each node that could take one. The newest go first, as moving them again changes no more shards.
+    private func handovers(of kind: Int, from node: NodeID) -> [Chain] {
+        var result: [Chain] = []
+        for offset in owned[kind][node.slot].reversed() {
+            for other in candidates[offset] where other != node && !result.contains(where: { $0.to == other }) {
+                result.append((other, [(offset, other)]))
+            }
+        }
+        return result
     }
 
-    // MARK: - Bookkeeping
-
-    private mutating func take(_ item: Int, _ node: Int) {
-        items[item].node = node
-        loads[node] += 1
-        if node != items[item].original { changes += 1 }
-        guard !items[item].candidates.isEmpty else { return }
-        held[node].append(item)
-        for other in items[item].candidates where other != node { edges[node * nodes + other] += 1 }
-    }
-
-    private mutating func release(_ item: Int, _ node: Int) {
-        items[item].node = nil
-        loads[node] -= 1
-        if node != items[item].original { changes -= 1 }
-        held[node].removeAll { $0 == item }
-        for other in items[item].candidates where other != node { edges[node * nodes + other] -= 1 }
+    /// Chains within one kind that leave it as even as it is.
+    private func evenHandovers(of kinds: Range<Int>, from node: NodeID) -> [Chain] {
+        kinds.flatMap { kind in
+            var seen: Set<NodeID> = []
+            return search(from: node, &seen, { handovers(of: kind, from: $0) }, until: { _ in false })
+                .filter { counts[$0.to, kind].kind < counts[node, kind].kind }
+        }
     }
 }

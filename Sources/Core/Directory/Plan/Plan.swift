@@ -29,6 +29,7 @@ struct Planner {
     let settings: PlanSettings
     /// One per member, by `NodeID.slot`.
     let nodes: [NodeView]
+    let zones: ZoneMap
     /// The report of group 0.
     let directoryGroup: GroupReport
     var steps: [Step] = []
@@ -46,9 +47,16 @@ struct Planner {
             nodes[heard.node.slot] = NodeView(directory.members[heard.node.slot], heard, settings)
         }
         self.nodes = nodes
+        zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZonesOfVoters))
         replaced = Array(repeating: false, count: directory.shards.count)
         let alive = first.voters.count { isAlive($0) }
         guard alive > first.voters.count / 2 else { return nil }
+    }
+
+    /// While a zone is renamed node by node, it looks like two zones. So only lost replicas are replaced for a while.
+    var isRenamingZones: Bool {
+        guard let renamed = directory.zoneRenamedAt.map({ WallTime(milliseconds: $0) }) else { return false }
+        return max(report.time - renamed, renamed - report.time) < settings.zonePatience
     }
 
     /// For a node that the directory names.
@@ -104,6 +112,12 @@ public struct PlanSettings: Hashable, Sendable {
     public var steadyAfter: Span = .seconds(2)
     /// How long an order stays in `ClusterReport.pending` without effect.
     public var orderPatience: Span = .seconds(5)
+    /// After a node's zone got another name, replicas move only for repairs for this long.
+    package var zonePatience: Span = .seconds(600)
+    /// The time over which the shards' load is measured.
+    package var loadWindow: Span = .seconds(20)
+    /// The entries a second that a move for load must take off a node; above zero.
+    package var loadGainMin = 100.0
 
     /// Shards whose replicas one plan changes, and about as many whose leaders it changes. Limits the size of a
     /// directory entry and the planner's work.
@@ -134,6 +148,10 @@ public struct ClusterReport: Hashable, Sendable {
     /// Keep an order until its group's report shows a newer configuration or leader, or for
     /// `PlanSettings.orderPatience`, so that an order that cannot be carried out is not repeated in every round.
     public var pending: [GroupOrder]
+    /// What the coordinator's wall clock says.
+    package var time = WallTime.zero
+    /// From `LoadMeter`.
+    package var rates: [[GroupID: Double]] = []
 
     public init(nodes: [NodeReport], groups: [GroupReport], pending: [GroupOrder] = []) {
         self.nodes = nodes.sorted { $0.node < $1.node }
@@ -222,31 +240,24 @@ extension Planner {
 
     // MARK: - The directory's own voters
 
-    /// 1, 3 or 5 voters by the number of members, with as few changes as possible. Always an odd number: one more voter
-    /// would not survive more failures.
+    /// An odd number of voters, spread over the zones, with as few changes as possible.
     mutating func planDirectoryVoters() {
-        let members = nodes.count { $0.isHost || $0.isLost }
+        let members = nodes.filter { $0.isHost || $0.isLost }.map(\.id)
         let hosts = nodes.count { $0.isHost }
         let current = directory.directoryVoters
+        if isRenamingZones, current.count > 1, current.allSatisfy({ view($0).isHost }) { return }
         let keptLost = current.filter { view($0).isLost }
-        let count = Self.odd(min(Self.directoryVoterCount(members: members), hosts + keptLost.count))
+        let count = Self.odd(min(zones.directoryVoterCount(among: members), hosts + keptLost.count))
         guard count > 0 else { return }
 
         let kept = current.filter { view($0).isHost }.sorted { precedence($0) < precedence($1) }
         let spares = nodes.filter { $0.canTake && !current.contains($0.id) }.map(\.id)
             .sorted { precedence($0) < precedence($1) }
-        let chosen = (kept + spares + keptLost).prefix(count).sorted()
+        let spread = zones.limit(kept + spares, to: zones.quota(for: count, among: kept + spares))
+        let chosen = (spread + keptLost).prefix(count).sorted()
         // Some host cannot take over yet.
         guard chosen.count == count, chosen != current else { return }
         steps.append(.propose(.setDirectoryVoters(voters: chosen)))
-    }
-
-    static func directoryVoterCount(members: Int) -> Int {
-        switch members {
-        case ..<3: 1
-        case 3..<5: 3
-        default: 5
-        }
     }
 
     private static func odd(_ count: Int) -> Int { count % 2 == 0 ? count - 1 : count }

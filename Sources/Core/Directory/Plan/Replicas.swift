@@ -1,195 +1,320 @@
 import HoldfastPrimitives
 
 extension Planner {
-    /// Places replicas and leaders: first repairs, then, when all shards have what they need, balance.
+    /// Places replicas, then owners. Measured load counts only when there is nothing else to change.
     mutating func planPlacements() {
         guard !directory.shards.isEmpty, nodes.contains(where: { $0.isHost }) else { return }
-        var replicas = ReplicaPlan(directory, nodes, settings.placementsMax)
+        var replicas = ReplicaPlan(directory, nodes, settings, isRepairOnly: isRenamingZones)
+        if replicas.copysets != directory.copysets { steps.append(.setCopysets(replicas.copysets)) }
         replicas.repair()
-        if replicas.isComplete { replicas.evenOut() }
+        replicas.evenOut()
+        var owners = OwnerPlan(directory, replicas.replicas, nodes, settings)
+        owners.evenOut()
 
         var placements: [ShardPlacement] = []
-        let leaders = preferredLeaders(replicas)
         for (offset, shard) in directory.shards.enumerated() {
             var placement = shard.placement
-            if let nodes = replicas.changed[offset] { placement.replicas = nodes }
-            placement.preferredLeader = leaders[offset] ?? shard.preferredLeader
-            if let leader = placement.preferredLeader, !placement.replicas.contains(leader) {
-                placement.preferredLeader = nil
-            }
-            guard placement != shard.placement else { continue }
-            placements.append(placement)
-            replaced[offset] = true
+            placement.replicas = replicas.replicas[offset]
+            placement.preferredLeader =
+                owners.owners[offset] ?? placement.replicas.first { $0 == shard.preferredLeader }
+            if placement != shard.placement { placements.append(placement) }
         }
+        if placements.isEmpty, !isRenamingZones { placements = exchangeByLoad(owners) }
+        for offset in placements.compactMap({ directory.shardOffset($0.group) }) { replaced[offset] = true }
         if !placements.isEmpty { steps.append(.propose(.place(placements: placements))) }
     }
 }
 
-/// Where all shards' replicas should be, with as few changes as the rules allow.
-struct ReplicaPlan {
-    fileprivate let shards: [ShardRecord]
-    fileprivate let kinds: [KindRecord]
-    private let nodes: [NodeView]
-    private let changesMax: Int
-    /// Replicas wanted per host, by slot.
-    private var loads: [Int]
-    /// The new replicas of the shards that change, by offset. Looked up, never iterated.
-    private(set) var changed: [Int: [NodeID]] = [:]
-    /// Whether nothing had to be repaired.
-    var isComplete: Bool { changed.isEmpty }
+/// How many replicas, or how many owners, each node has: of each kind, and in total.
+struct ShardCounts {
+    private var byKind: [Int]
+    private var totals: [Int]
 
-    init(_ directory: DirectoryState, _ nodes: [NodeView], _ changesMax: Int) {
-        shards = directory.shards
-        kinds = directory.kinds
-        self.nodes = nodes
-        self.changesMax = changesMax
-        loads = Array(repeating: 0, count: nodes.count)
-        for shard in shards {
-            for node in shard.replicas where nodes[node.slot].isHost && nodes[node.slot].runs(shard.kind) {
-                loads[node.slot] += 1
+    init(_ directory: DirectoryState) {
+        totals = Array(repeating: 0, count: directory.members.count)
+        byKind = Array(repeating: 0, count: directory.kinds.count * totals.count)
+    }
+
+    /// Compared as a tuple, the kind counts first and the total second.
+    subscript(node: NodeID, kind: Int) -> (kind: Int, total: Int) {
+        (byKind[kind * totals.count + node.slot], totals[node.slot])
+    }
+
+    func total(_ node: NodeID) -> Int { totals[node.slot] }
+
+    mutating func add(_ count: Int, _ node: NodeID, _ kind: Int) {
+        byKind[kind * totals.count + node.slot] += count
+        totals[node.slot] += count
+    }
+}
+
+/// Where all shards' replicas should be. The rules, strongest first: a shard has all its replicas; they are in different
+/// zones; they are in one copyset; each kind is spread evenly; the total is spread evenly.
+///
+/// Each move for balance lowers the highest count that it changes, so the moves come to an end.
+struct ReplicaPlan {
+    /// By the shard's offset.
+    private(set) var replicas: [[NodeID]]
+    private(set) var counts: ShardCounts
+    let copysets: [[NodeID]]
+
+    private let shards: [ShardRecord]
+    private let nodes: [NodeView]
+    private let zones: ZoneMap
+    private let isRepairOnly: Bool
+    private var kinds: [Kind] = []
+    private var changesLeft: Int
+
+    /// The rules for the shards of one kind.
+    private struct Kind {
+        var number: Int
+        var record: KindRecord
+        /// The nodes that keep or take its replicas.
+        var hosts: [NodeID]
+        var wanted: Int
+        /// The most replicas of a shard in one zone.
+        var quota: Int
+        /// Whether every shard needs the whole quota of every zone.
+        var fillsZones: Bool
+        /// The copysets, or all hosts as one set.
+        var sets: [[NodeID]]
+        /// By `NodeID.slot`; nil if the node is no host.
+        var setOf: [Int?]
+    }
+
+    init(_ directory: DirectoryState, _ nodes: [NodeView], _ settings: PlanSettings, isRepairOnly: Bool = false) {
+        var counts = ShardCounts(directory)
+        for (number, kind) in directory.kinds.enumerated() {
+            for shard in directory.shards[kind.offsets] {
+                for node in shard.replicas { counts.add(1, node, number) }
             }
+        }
+        // To a new coordinator, a node that was replaced long ago is a host that has just become silent.
+        let known = Set(directory.copysets.joined())
+        let hosts = nodes.filter { $0.isHost && ($0.status == .up || counts.total($0.id) > 0 || known.contains($0.id)) }
+        let ready = hosts.filter { $0.canTake || counts.total($0.id) > 0 || known.contains($0.id) }.map(\.id)
+
+        (self.nodes, self.counts, self.isRepairOnly) = (nodes, counts, isRepairOnly)
+        (shards, replicas, changesLeft) = (directory.shards, directory.shards.map(\.replicas), settings.placementsMax)
+        zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZones))
+        copysets =
+            isRepairOnly || directory.formatFloor < FormatVersion.third
+            ? directory.copysets : Copysets.form(ready, from: directory.copysets, zones)
+        let hasCopysets = !copysets.isEmpty && !isRepairOnly && !settings.broken.contains(.ignoreCopysets)
+        for (number, record) in directory.kinds.enumerated() {
+            // A kind that no node runs stays where it is, as one may run it again.
+            let wanted = min(record.replication, hosts.count { $0.runs(record.name) })
+            guard wanted > 0 else { continue }
+            let runners = ready.filter { nodes[$0.slot].runs(record.name) }
+            let isDivided = hasCopysets && record.replication == Copysets.replication && runners == ready
+            let quota = zones.quota(for: wanted, among: runners)
+            var kind = Kind(
+                number: number, record: record, hosts: runners, wanted: wanted, quota: quota,
+                fillsZones: zones.limit(runners, to: quota).count == wanted, sets: isDivided ? copysets : [runners],
+                setOf: Array(repeating: nil, count: nodes.count))
+            for (set, members) in kind.sets.enumerated() {
+                for node in members { kind.setOf[node.slot] = set }
+            }
+            kinds.append(kind)
         }
     }
 
-    func replicas(_ offset: Int) -> [NodeID] { changed[offset] ?? shards[offset].replicas }
-    private func isHost(_ node: NodeID, of kind: String) -> Bool {
-        nodes[node.slot].isHost && nodes[node.slot].runs(kind)
+    private mutating func place(_ offset: Int, of kind: Kind, on chosen: [NodeID]) {
+        for node in replicas[offset] { counts.add(-1, node, kind.number) }
+        for node in chosen { counts.add(1, node, kind.number) }
+        if replicas[offset] != shards[offset].replicas { changesLeft += 1 }
+        replicas[offset] = chosen.sorted()
+        if replicas[offset] != shards[offset].replicas { changesLeft -= 1 }
+    }
+
+    /// How many of these nodes would have to copy the shard.
+    private func copies(_ offset: Int, _ chosen: [NodeID]) -> Int {
+        chosen.count { !shards[offset].reported.contains($0) }
+    }
+
+    private func pin(_ offset: Int, _ kind: Kind) -> NodeID? {
+        shards[offset].pinnedLeader.flatMap { replicas[offset].contains($0) && kind.setOf[$0.slot] != nil ? $0 : nil }
+    }
+
+    /// The best nodes for a shard, or for one more shard: those that have it, then the emptiest. May be too few.
+    private func choose(for offset: Int?, _ kind: Kind, among hosts: [NodeID], quota: Int) -> [NodeID] {
+        let current = offset.map { replicas[$0] } ?? []
+        func rank(_ node: NodeID) -> (Int, Int, Int, Int, NodeID) {
+            let claim = !current.contains(node) ? 2 : offset.flatMap { pin($0, kind) } == node ? 0 : 1
+            let hasData = offset.map { shards[$0].reported.contains(node) } ?? false
+            return (claim, hasData ? 0 : 1, counts[node, kind.number].kind, counts.total(node), node)
+        }
+        var candidates = hosts.filter { nodes[$0.slot].canTake || current.contains($0) }
+        var chosen: [NodeID] = []
+        while chosen.count < kind.wanted, let best = candidates.min(by: { rank($0) < rank($1) }) {
+            chosen.append(best)
+            let isFull = zones.count(chosen, beside: best) == quota
+            candidates.removeAll { $0 == best || (isFull && zones[$0] == zones[best]) }
+        }
+        return chosen
+    }
+
+    /// Orders triples of nodes by their highest count, then the middle one, then the lowest; by kind, then by total.
+    private func weight(_ triple: [NodeID], _ kind: Kind, adding extra: Int = 0) -> (Int, Int) {
+        func packed(_ count: (NodeID) -> Int) -> Int {
+            let (a, b, c) = (count(triple[0]) + extra, count(triple[1]) + extra, count(triple[2]) + extra)
+            let (high, low) = (max(max(a, b), c), min(min(a, b), c))
+            return high << 40 + (a + b + c - high - low) << 20 + low
+        }
+        return (packed { counts[$0, kind.number].kind }, packed(counts.total))
+    }
+
+    /// Where each set would put one more shard.
+    private func offers(_ kind: Kind) -> [[NodeID]] {
+        kind.sets.map { choose(for: nil, kind, among: $0, quota: kind.quota) }
+    }
+
+    /// Offers are compared only if there are copysets, so they are triples.
+    private func emptiest(_ offers: [[NodeID]], _ kind: Kind) -> Int? {
+        offers.indices.filter { offers[$0].count == kind.wanted }
+            .min { weight(offers[$0], kind) < weight(offers[$1], kind) }
+    }
+
+    /// Places the shards of the newest kind, which have no replicas yet.
+    mutating func placeNewKind() {
+        guard let kind = kinds.last else { return }
+        var offers = offers(kind)
+        for offset in kind.record.offsets {
+            let set = emptiest(offers, kind) ?? 0
+            place(offset, of: kind, on: offers[set])
+            offers[set] = choose(for: nil, kind, among: kind.sets[set], quota: kind.quota)
+        }
     }
 
     // MARK: - Repair
 
-    /// Gives every shard as many replicas on hosts as its kind wants, if there are enough hosts. Lost nodes keep
-    /// replicas only while there is no spare, and leaving nodes until a host can take over. A host whose program no
-    /// longer runs the kind still stores and votes, and is replaced when there is a better one.
+    /// Places the shards that break a rule again, first those that lack a replica.
     mutating func repair() {
-        var gaps: [Gap] = []
-        for kind in kinds {
-            // A kind that no node runs stays where it is, as one may run it again.
-            let hosts = nodes.count { $0.isHost && $0.runs(kind.name) }
-            guard hosts > 0 else { continue }
-            let wanted = min(kind.replication, hosts)
-            for offset in kind.offsets where gaps.count < changesMax {
-                let current = shards[offset].replicas
-                let runners = current.count { isHost($0, of: kind.name) }
-                if runners == wanted, current.count <= kind.replication, current.allSatisfy({ nodes[$0.slot].isHost }) {
-                    continue
+        for isUrgent in isRepairOnly ? [true] : [true, false] {
+            for kind in kinds {
+                for offset in kind.record.offsets where changesLeft > 0 {
+                    guard isUrgent ? !isComplete(offset, kind) : isComplete(offset, kind) && !isInPlace(offset, kind)
+                    else { continue }
+                    let chosen = filledUp(home(offset, kind), offset, kind)
+                    if !chosen.isEmpty { place(offset, of: kind, on: chosen) }
                 }
-                gaps.append(gap(offset, wanted, kind.replication))
             }
         }
-        guard !gaps.isEmpty else { return }
-        fill(&gaps)
-        for gap in gaps {
-            let replicas = replicas(gap)
-            if replicas != shards[gap.offset].replicas, !replicas.isEmpty { changed[gap.offset] = replicas }
+    }
+
+    private func isComplete(_ offset: Int, _ kind: Kind) -> Bool {
+        replicas[offset].count == kind.wanted && replicas[offset].allSatisfy { kind.setOf[$0.slot] != nil }
+    }
+
+    private func isInPlace(_ offset: Int, _ kind: Kind) -> Bool {
+        let current = replicas[offset]
+        return current.allSatisfy {
+            kind.setOf[$0.slot] == kind.setOf[current[0].slot] && zones.count(current, beside: $0) <= kind.quota
         }
     }
 
-    /// A shard with too few replicas on hosts, or too many.
-    private struct Gap {
-        var offset: Int
-        var wanted: Int
-        var replication: Int
-        var chosen: [NodeID]
-        /// Nodes that could take the missing replica.
-        var takers: [Int] = []
+    /// The nodes of the copyset that needs the fewest copies. While nodes are silent, a replica outside the copyset, or
+    /// even a second one in a zone, is better than none.
+    private func home(_ offset: Int, _ kind: Kind) -> [NodeID] {
+        let near = (pin(offset, kind).map { [$0] } ?? replicas[offset]).compactMap { kind.setOf[$0.slot] }
+        let homes = Set(near).sorted().map { choose(for: offset, kind, among: kind.sets[$0], quota: kind.quota) }
+        let fewest = homes.map { kind.wanted - $0.count + copies(offset, $0) }.min()
+        let cheapest = homes.filter { copies(offset, $0) == fewest }
+        if let best = emptiest(cheapest, kind) { return cheapest[best] }
+        let spread = choose(for: offset, kind, among: kind.hosts, quota: kind.quota)
+        return spread.count == kind.wanted ? spread : choose(for: offset, kind, among: kind.hosts, quota: kind.wanted)
     }
 
-    private mutating func gap(_ offset: Int, _ wanted: Int, _ replication: Int) -> Gap {
-        let shard = shards[offset]
-        var gap = Gap(
-            offset: offset, wanted: wanted, replication: replication,
-            chosen: shard.replicas.filter { isHost($0, of: shard.kind) })
-        while gap.chosen.count > wanted, let given = surplus(shard, gap.chosen) {
-            gap.chosen.removeAll { $0 == given }
-            loads[given.slot] -= 1
+    /// Without a better node, a replica stays on one that no longer runs the kind, is lost, or is leaving.
+    private func filledUp(_ chosen: [NodeID], _ offset: Int, _ kind: Kind) -> [NodeID] {
+        var result = chosen
+        func fill(to count: Int, where isKept: (NodeView) -> Bool) {
+            result += replicas[offset].filter { isKept(nodes[$0.slot]) }.prefix(max(0, count - result.count))
         }
-        return gap
-    }
-
-    /// Replaces missing replicas by ones on nodes that are ready. A replica that its node still has is kept. The others
-    /// are spread together, as placing one shard at a time would cause more moves later.
-    private mutating func fill(_ gaps: inout [Gap]) {
-        for number in gaps.indices {
-            let shard = shards[gaps[number].offset]
-            while gaps[number].chosen.count < gaps[number].wanted {
-                let takers = nodes.filter { $0.canTake && $0.runs(shard.kind) && !gaps[number].chosen.contains($0.id) }
-                    .map(\.id)
-                let here = takers.filter { shard.reported.contains($0) }
-                let isLast = gaps[number].chosen.count + 1 == gaps[number].wanted
-                if isLast, here.isEmpty {
-                    gaps[number].takers = takers.map(\.slot)
-                    break
-                }
-                let emptiest = (here.isEmpty ? takers : here).min { (loads[$0.slot], $0) < (loads[$1.slot], $1) }
-                guard let emptiest else { break }
-                gaps[number].chosen.append(emptiest)
-                loads[emptiest.slot] += 1
-            }
-        }
-        var spread = EvenAssignment(loads: loads)
-        for gap in gaps { spread.add(at: nil, candidates: gap.takers) }
-        spread.balance(changesMax: .max)
-        loads = spread.loads
-        for number in gaps.indices {
-            if let slot = spread.node(of: number) { gaps[number].chosen.append(nodes[slot].id) }
-        }
-    }
-
-    private func replicas(_ gap: Gap) -> [NodeID] {
-        let current = shards[gap.offset].replicas
-        var replicas = gap.chosen
-        func fill(to count: Int, where isWanted: (NodeView) -> Bool) {
-            replicas += current.filter { !gap.chosen.contains($0) && isWanted(nodes[$0.slot]) }.prefix(
-                max(0, count - replicas.count))
-        }
-        fill(to: gap.replication) { $0.isHost && !$0.runs(shards[gap.offset].kind) }
-        fill(to: gap.replication) { $0.isLost }
-        fill(to: gap.wanted) { !$0.isHost && !$0.isLost }
-        return replicas.sorted()
-    }
-
-    private func surplus(_ shard: ShardRecord, _ chosen: [NodeID]) -> NodeID? {
-        chosen.filter { $0 != shard.pinnedLeader }
-            .max { (loads[$0.slot], $0) < (loads[$1.slot], $1) }
+        fill(to: kind.record.replication) { $0.isHost && !$0.runs(kind.record.name) }
+        fill(to: kind.record.replication) { $0.isLost }
+        fill(to: kind.wanted) { !$0.isHost && !$0.isLost }
+        return result
     }
 
     // MARK: - Balance
 
-    /// Moves replicas from fuller hosts to emptier ones until no two differ by more than one. Each move reduces the
-    /// difference, so a new node gets its share and nothing else moves.
+    /// Moves replicas from the fullest nodes to the emptiest, until they differ by one or a stronger rule forbids it.
     mutating func evenOut() {
-        let fullest = nodes.filter { $0.isHost }.map { loads[$0.id.slot] }.max() ?? 0
-        let emptiest = nodes.filter { $0.canTake }.map { loads[$0.id.slot] }.min() ?? fullest
-        guard fullest - emptiest >= 2 else { return }
-
-        var choice = MoveChoice(shards, kinds, slots: nodes.count) { [nodes] kind, node in nodes[node.slot].runs(kind) }
-        while changed.count < changesMax, let move = nextMove(&choice) {
-            var replicas = replicas(move.offset)
-            replicas.removeAll { $0 == move.from }
-            replicas.append(move.to)
-            replicas.sort()
-            changed[move.offset] = replicas
-            loads[move.from.slot] -= 1
-            loads[move.to.slot] += 1
+        guard !isRepairOnly else { return }
+        let hosts = nodes.filter(\.isHost).map(\.id)
+        for kind in kinds {
+            while changesLeft > 0, moveReplica(of: kind) || moveShard(of: kind, isForTotal: false) {}
         }
+        while changesLeft > 0,
+            moveReplicaForTotal(among: hosts) || kinds.contains(where: { moveShard(of: $0, isForTotal: true) })
+        {}
     }
 
-    private struct Move {
-        var offset: Int
-        var from: NodeID
-        var to: NodeID
-    }
-
-    private func nextMove(_ choice: inout MoveChoice) -> Move? {
-        let sources = nodes.filter { $0.isHost }.map(\.id).sorted { (loads[$1.slot], $0) < (loads[$0.slot], $1) }
-        let targets = nodes.filter { $0.canTake }.map(\.id).sorted { (loads[$0.slot], $0) < (loads[$1.slot], $1) }
-        for from in sources {
-            for to in targets where loads[from.slot] - loads[to.slot] >= 2 {
-                if let offset = choice.next(from, to) { return Move(offset: offset, from: from, to: to) }
+    private mutating func moveReplica(of kind: Kind) -> Bool {
+        for set in kind.sets {
+            let order = set.sorted { counts[$0, kind.number] < counts[$1, kind.number] }
+            for from in order.reversed() {
+                for to in order.prefix(while: { counts[$0, kind.number].kind + 2 <= counts[from, kind.number].kind }) {
+                    guard let move = cheapestMove(of: kind, from, to) else { continue }
+                    place(move.offset, of: kind, on: replicas[move.offset].map { $0 == from ? to : $0 })
+                    return true
+                }
             }
         }
-        return nil
+        return false
+    }
+
+    private mutating func moveReplicaForTotal(among hosts: [NodeID]) -> Bool {
+        let order = hosts.sorted { counts.total($0) < counts.total($1) }
+        for from in order.reversed() {
+            for to in order.prefix(while: { counts.total($0) + 2 <= counts.total(from) }) {
+                let moves = kinds.compactMap { kind in cheapestMove(of: kind, from, to).map { (kind, $0) } }
+                guard let (kind, move) = moves.least(by: { $0.1.price }) else { continue }
+                place(move.offset, of: kind, on: replicas[move.offset].map { $0 == from ? to : $0 })
+                return true
+            }
+        }
+        return false
+    }
+
+    /// A shard whose replica may move within its set: best one whose data is at the target, then one whose data is not
+    /// at the source yet, then one that the source does not own.
+    private func cheapestMove(of kind: Kind, _ from: NodeID, _ to: NodeID) -> (offset: Int, price: Int)? {
+        let staysInZone = zones[from] == zones[to]
+        guard nodes[to.slot].canTake, kind.setOf[to.slot] != nil, kind.setOf[to.slot] == kind.setOf[from.slot],
+            counts[from, kind.number].kind > counts[to, kind.number].kind, staysInZone || !kind.fillsZones
+        else { return nil }
+        var best: (offset: Int, price: Int)?
+        for offset in kind.record.offsets where replicas[offset].contains(from) && !replicas[offset].contains(to) {
+            guard shards[offset].pinnedLeader != from,
+                staysInZone || zones.count(replicas[offset], beside: to) < kind.quota
+            else { continue }
+            var price = shards[offset].preferredLeader == from ? 1 : 0
+            if shards[offset].reported.contains(from) { price += 2 }
+            if !shards[offset].reported.contains(to) { price += 4 }
+            if price < best?.price ?? .max { best = (offset, price) }
+        }
+        return best
+    }
+
+    /// Moves a shard from the fullest nodes to the emptiest copyset.
+    private mutating func moveShard(of kind: Kind, isForTotal: Bool) -> Bool {
+        guard kind.sets.count > 1 else { return false }
+        let offers = offers(kind)
+        guard let set = emptiest(offers, kind) else { return false }
+        let target = weight(offers[set], kind, adding: 1)
+        var best: (offset: Int, rank: (Int, Int, Int))?
+        for offset in kind.record.offsets where isComplete(offset, kind) && pin(offset, kind) == nil {
+            let source = weight(replicas[offset], kind)
+            guard isForTotal ? target < source : target.0 < source.0,
+                replicas[offset].allSatisfy({ kind.setOf[$0.slot] != set })
+            else { continue }
+            let rank = (source.0, source.1, copies(offset, replicas[offset]) - copies(offset, offers[set]))
+            if best.map({ rank > $0.rank }) ?? true { best = (offset, rank) }
+        }
+        if let best { place(best.offset, of: kind, on: offers[set]) }
+        return best != nil
     }
 }
 
@@ -198,93 +323,5 @@ extension KindRecord {
     var offsets: Range<Int> {
         let first = Int(firstGroup.rawValue) - 1
         return first..<first + shards
-    }
-}
-
-/// Chooses the best shard to move from one node to another, for many calls.
-///
-/// Preferred are shards whose data is already at the target, then those whose data is not at the source yet, then those
-/// that the source does not lead. Among equals, it takes the kind that is most unevenly spread between the two. Each
-/// shard is returned once.
-struct MoveChoice {
-    private let shards: [ShardRecord]
-    private let kinds: Int
-    private var kindOf: [Int]
-    /// Offsets by node slot.
-    private var held: [[Int]]
-    /// `counts[slot × kinds + kind]`: replicas per node and kind.
-    private var counts: [Int]
-    private var isGiven: [Bool]
-    /// By source and target slot; sorted at the first use.
-    private var queues: [Int: Queues] = [:]
-    private let slots: Int
-    private let runs: (String, NodeID) -> Bool
-
-    /// The shards that could move from one node to another, by cost and kind, cheapest first.
-    private struct Queues {
-        /// `offsets[price × kinds + kind]`, the next one last.
-        var offsets: [[Int]]
-        var price = 0
-    }
-    private static let prices = 8
-
-    init(_ shards: [ShardRecord], _ kinds: [KindRecord], slots: Int, runs: @escaping (String, NodeID) -> Bool) {
-        self.runs = runs
-        self.shards = shards
-        self.kinds = kinds.count
-        self.slots = slots
-        kindOf = Array(repeating: 0, count: shards.count)
-        held = Array(repeating: [], count: slots)
-        counts = Array(repeating: 0, count: slots * kinds.count)
-        isGiven = Array(repeating: false, count: shards.count)
-        for (number, kind) in kinds.enumerated() {
-            for offset in kind.offsets {
-                kindOf[offset] = number
-                for node in shards[offset].replicas {
-                    held[node.slot].append(offset)
-                    counts[node.slot * kinds.count + number] += 1
-                }
-            }
-        }
-    }
-
-    /// The offset of the shard to move, which counts as moved; nil if there is none left for these two.
-    mutating func next(_ from: NodeID, _ to: NodeID) -> Int? {
-        let key = from.slot * slots + to.slot
-        var queues = queues.removeValue(forKey: key) ?? sorted(from, to)
-        defer { self.queues[key] = queues }
-        while queues.price < Self.prices {
-            var best: (surplus: Int, kind: Int)?
-            for kind in 0..<kinds {
-                let place = queues.price * kinds + kind
-                while let last = queues.offsets[place].last, isGiven[last] { queues.offsets[place].removeLast() }
-                guard !queues.offsets[place].isEmpty else { continue }
-                let surplus = counts[from.slot * kinds + kind] - counts[to.slot * kinds + kind]
-                if best.map({ surplus > $0.surplus }) ?? true { best = (surplus, kind) }
-            }
-            guard let kind = best?.kind else {
-                queues.price += 1
-                continue
-            }
-            let offset = queues.offsets[queues.price * kinds + kind].removeLast()
-            isGiven[offset] = true
-            counts[from.slot * kinds + kind] -= 1
-            counts[to.slot * kinds + kind] += 1
-            return offset
-        }
-        return nil
-    }
-
-    private func sorted(_ from: NodeID, _ to: NodeID) -> Queues {
-        var queues = Queues(offsets: Array(repeating: [], count: Self.prices * kinds))
-        for offset in held[from.slot].reversed() where !isGiven[offset] {
-            let shard = shards[offset]
-            if shard.pinnedLeader == from || shard.replicas.contains(to) || !runs(shard.kind, to) { continue }
-            var price = shard.preferredLeader == from ? 1 : 0
-            if shard.reported.contains(from) { price += 2 }
-            if !shard.reported.contains(to) { price += 4 }
-            queues.offsets[price * kinds + kindOf[offset]].append(offset)
-        }
-        return queues
     }
 }

@@ -6,6 +6,8 @@ public enum Step: Hashable, Sendable {
     case propose(DirectoryCommand)
     /// Send this to the group's leader (which may be the coordinator itself).
     case order(GroupOrder)
+    /// Record these copysets in the directory.
+    case setCopysets([[NodeID]])
 }
 
 /// A change that a group's leader is asked to begin. Late or duplicate orders have no effect: see
@@ -98,6 +100,7 @@ extension Step: CustomStringConvertible {
         switch self {
         case .propose(let command): "propose \(command)"
         case .order(let order): "order \(order)"
+        case .setCopysets(let sets): "copysets \(sets)"
         }
     }
 }

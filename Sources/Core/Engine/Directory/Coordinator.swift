@@ -49,6 +49,7 @@ struct Coordinator {
     /// Since when this node has been the coordinator; nil if it is not.
     private(set) var since: Instant?
     private var lastPlan: Instant = .zero
+    fileprivate var load = LoadMeter()
 
     /// - Returns: whether this node has just become the coordinator.
     mutating func follow(isCoordinator: Bool, now: Instant) -> Bool {
@@ -100,6 +101,7 @@ extension Engine {
         guard let target = directoryReplica?.raft.leader, let due = reporter.due(now: now, settings) else { return }
         if due == .everything {
             repeatKinds()
+            tellZone(to: target)
             migrateFormat()
         }
         let states = replicas.filter { $0.servingTerm != nil }.map(state)
@@ -151,9 +153,18 @@ extension Engine {
         guard isCoordinator, let replica = directoryReplica, !isStopping, coordinator.beginPlan(now: now, settings)
         else { return }
         guard let directory = replica.directory, directory.newestIndex == directory.applied else { return }
-        for step in plan(directory.committed, clusterReport(), settings: settings.plan) {
+        // A new member's zone is recorded before the member is up and gets replicas.
+        let zones = zoneChanges(directory.committed)
+        guard zones.isEmpty else { return record(zones, ownRequest, replica) }
+        var report = clusterReport()
+        report.rates = coordinator.load.measure(report.groups, now: now, window: settings.plan.loadWindow)
+        for step in plan(directory.committed, report, settings: settings.plan) {
             switch step {
-            case .propose(let command): propose(command, in: replica)
+            case .propose(let command):
+                // Load from before a move says little about the load after it.
+                if case .place = command { coordinator.load = LoadMeter() }
+                decide(command, ownRequest, replica)
+            case .setCopysets(let sets): record([.copysetsChanged(copysets: sets)], ownRequest, replica)
             case .order(let order):
                 coordinator.pending.append((order, now))
                 if order.leader == node { obey(order) } else { post(.order(order), to: order.leader) }
@@ -161,9 +172,7 @@ extension Engine {
         }
     }
 
-    private func propose(_ command: DirectoryCommand, in replica: Replica) {
-        decide(command, OpenRequest(request: .cluster(.status), origin: .none, hops: 0, arrived: now), replica)
-    }
+    private var ownRequest: OpenRequest { OpenRequest(request: .cluster(.status), origin: .none, hops: 0, arrived: now) }
 
     func clusterReport() -> ClusterReport {
         let since = coordinator.since ?? now
@@ -183,7 +192,9 @@ extension Engine {
                     kinds: link.kinds))
         }
         let groups = sinceRecoveries(coordinator.reports.values.map(\.report)).sorted { $0.group < $1.group }
-        return ClusterReport(nodes: nodes, groups: groups, pending: coordinator.pending.map(\.order))
+        var report = ClusterReport(nodes: nodes, groups: groups, pending: coordinator.pending.map(\.order))
+        report.time = wall
+        return report
     }
 
     func clusterStatus() -> ClusterStatus? {

@@ -33,26 +33,9 @@ struct DirectoryMachine {
         self.init(restored: state, applied: checkpoint.index)
     }
 
-    /// The payload of the entry that carries out `command`, and the resulting directory; nil if nothing changes.
-    ///
-    /// - Parameter format: the format of a cluster that this command founds.
-    func decide(
-        _ command: DirectoryCommand, wall: WallTime, format: UInt32, runs: (String, NodeID) -> Bool
-    ) throws(DirectoryRefusal) -> (payload: [UInt8], state: DirectoryState)? {
-        var events = try newest.decide(command, runs: runs)
-        guard !events.isEmpty else { return nil }
-        if case .found = command, format > newest.formatFloor { events.append(.formatFinalized(floor: format)) }
-        var state = newest
-        for event in events { state.apply(event) }
-        let record = EntryRecord(
-            entity: [], firstRevision: 0, events: Self.encode(events), request: nil, fingerprint: 0, reply: [],
-            recordedAt: wall)
-        return (record.encoded(), state)
-    }
-
-    /// The decision is in the log.
-    mutating func proposed(_ state: DirectoryState, at index: LogIndex) {
-        newest = state
+    /// The events are in the log.
+    mutating func proposed(_ events: [DirectoryEvent], at index: LogIndex) {
+        for event in events { newest.apply(event) }
         proposed = index
     }
 
@@ -127,6 +110,9 @@ extension Engine {
             guard let status = clusterStatus() else { return respond(to: pending.origin, .failed(.noOwner)) }
             return respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
         }
+        if let request = try? JSON.decode(OperatorLogRequest.self, from: body) {
+            return answer(request, pending, replica)
+        }
         do {
             decide(try JSON.decode(DirectoryCommand.self, from: body), pending, replica)
         } catch {
@@ -140,29 +126,66 @@ extension Engine {
     func decide(_ command: DirectoryCommand, _ pending: OpenRequest, _ replica: Replica) {
         do throws(DirectoryRefusal) {
             try checkReaders(of: command, replica.directory!.newest)
-            guard
-                let decision = try replica.directory!.decide(
-                    command, wall: wall, format: settings.formats.upperBound,
-                    runs: { [self] kind, peer in runs(kind, on: peer) })
-            else {
-                // Nothing to do, judging by a state that may not be committed yet.
-                return respondOnceConfirmed(
-                    .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
+            let newest = replica.directory!.newest
+            var events = try newest.decide(command) { kind, peer in runs(kind, on: peer) }
+            if case .found = command, !events.isEmpty, settings.formats.upperBound > newest.formatFloor {
+                events.append(.formatFinalized(floor: settings.formats.upperBound))
             }
-            switch replica.raft.propose(.record, decision.payload, into: &replica.outputs) {
-            case .appended(let index, let term):
-                replica.directory!.proposed(decision.state, at: index)
-                replica.callers.wait(forEntry: index, term, pending)
-                touch(replica)
-            case .overloaded: respond(to: pending.origin, .failed(.overloaded))
-            case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
+            record(events, pending, replica)
+        } catch {
+            refuse(error, pending, replica)
+        }
+    }
+
+    private func answer(_ request: OperatorLogRequest, _ pending: OpenRequest, _ replica: Replica) {
+        let directory = replica.directory!
+        do throws(DirectoryRefusal) {
+            switch request {
+            case .recordAct(let act): record(try directory.newest.record(act, at: wall.milliseconds), pending, replica)
+            case .listActs:
+                try directory.newest.checkThatActsAreRecorded()
+                respondOnceConfirmed(
+                    .json(directory.newest.acts), after: directory.newestIndex, for: pending, in: replica)
             }
         } catch {
-            // Refused on the basis of a state that may not be committed yet. The answer waits for the commit, as a node
-            // may end because of it.
-            let failure = RequestFailure(.invalid, Failure.Code(error.code), error.message)
-            respondOnceConfirmed(.failed(failure), after: replica.directory!.newestIndex, for: pending, in: replica)
+            refuse(error, pending, replica)
         }
+    }
+
+    /// A client's request to the directory. In an act, the name in its certificate replaces the caller that it claims.
+    func attributed(_ body: [UInt8], to caller: String?) -> Request {
+        guard case .recordAct(var act)? = try? JSON.decode(OperatorLogRequest.self, from: body) else {
+            return .cluster(.directory(body))
+        }
+        act.caller = caller
+        return .cluster(.directory(DirectoryMachine.encode(OperatorLogRequest.recordAct(act: act))))
+    }
+
+    /// Proposes events that were decided on the newest state.
+    func record(_ events: [DirectoryEvent], _ pending: OpenRequest, _ replica: Replica) {
+        guard !events.isEmpty else {
+            // Nothing to do, judging by a state that may not be committed yet.
+            return respondOnceConfirmed(
+                .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
+        }
+        let record = EntryRecord(
+            entity: [], firstRevision: 0, events: DirectoryMachine.encode(events), request: nil, fingerprint: 0,
+            reply: [], recordedAt: wall)
+        switch replica.raft.propose(.record, record.encoded(), into: &replica.outputs) {
+        case .appended(let index, let term):
+            replica.directory!.proposed(events, at: index)
+            replica.callers.wait(forEntry: index, term, pending)
+            touch(replica)
+        case .overloaded: respond(to: pending.origin, .failed(.overloaded))
+        case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
+        }
+    }
+
+    /// The refusal rests on a state that may not be committed yet. It waits for the commit, as a node may end because
+    /// of it.
+    private func refuse(_ refusal: DirectoryRefusal, _ pending: OpenRequest, _ replica: Replica) {
+        let failure = RequestFailure(.invalid, Failure.Code(refusal.code), refusal.message)
+        respondOnceConfirmed(.failed(failure), after: replica.directory!.newestIndex, for: pending, in: replica)
     }
 
     /// A format is finalized only when every member is up and can read it: a committed entry that a member cannot read

@@ -16,6 +16,10 @@ struct Membership {
     fileprivate var announcement: Announcement?
     /// Follow the directory again with the next tick: an obstacle is gone.
     var isFollowDue = false
+    /// The zones that peers have named, or that they have none.
+    fileprivate var zones: [NodeID: Zone?] = [:]
+
+    mutating func heard(_ zone: Zone?, from peer: NodeID) { zones[peer] = .some(zone) }
 
     mutating func restored(through index: LogIndex) { (isRestored, restoredThrough) = (true, index) }
 }
@@ -96,6 +100,18 @@ extension Engine {
             fail(failure.failure.message, failure.failure.code.refusal == .removedNode ? .removed : .refused)
         default: break
         }
+    }
+
+    private var ownZone: Zone? { settings.zone.map { Zone(name: $0, isPreferred: $0 == settings.preferredZone) } }
+
+    func tellZone(to peer: NodeID) {
+        if let link = peers[peer], link.version >= FormatVersion.third { post(.zone(ownZone), to: peer) }
+    }
+
+    /// Events for the reachable members that run with another zone than the directory has.
+    func zoneChanges(_ directory: DirectoryState) -> [DirectoryEvent] {
+        let named = reachablePeers.compactMap { peer in membership.zones[peer].map { (peer, $0) } }
+        return ([(node, ownZone)] + named).compactMap { directory.zoneChange(of: $0, to: $1, at: wall.milliseconds) }
     }
 
     /// Whether this node takes part: it knows its cluster and has told the directory that it is here.
