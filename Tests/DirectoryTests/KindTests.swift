@@ -74,6 +74,14 @@ struct KindTests {
         }
     }
 
+    @Test("Two nodes share shards with many others, so that a dead node's work falls to many")
+    func pairsAreMixed() throws {
+        var state = try DirectoryState.cluster(6)
+        try state.perform(.registerKind(name: "counter", shards: 60, replication: nil))
+        let partners = Set(state.shards.filter { $0.replicas.contains(NodeID(1)) }.flatMap(\.replicas))
+        #expect(partners.count == 6)
+    }
+
     @Test("Group numbers go on from kind to kind, and a shard is found by its name")
     func groupNumbers() throws {
         var state = try DirectoryState.cluster(3)

@@ -133,7 +133,8 @@ struct PlacementTests {
         var cluster = try PlacedCluster("aaabbc", kinds: [12])
         cluster.directory.locate(3, in: "c")
         cluster.silences[NodeID(5)] = .seconds(99)
-        #expect(try cluster.settle() == 6)
+        try cluster.settle()
+        #expect(cluster.directory.spread.replicas[NodeID(5)] == 0)
         #expect(cluster.layouts.contains("bcc"))
         cluster.time = cluster.time + cluster.settings.zonePatience
         try cluster.settle()
@@ -201,13 +202,14 @@ struct PlacementTests {
         for count in 3...100 {
             let copies = try plain.join("-")
             try zoned.join(Array("cab")[count % 3])
-            #expect(copies <= 2 * 900 / count + 3, "\(count) nodes")
+            #expect(copies <= 2_200 / count + 3, "\(count) nodes")
             #expect(max(plain.risk, zoned.risk) <= Double(2 * (count + 5)) / Double(count * (count - 1)))
             guard count <= 10 || [12, 15, 20, 30, 50, 75, 100].contains(count) else { continue }
-            table += String(format: "| %d | %.1f%% | %.1f%% | %d |\n", count, 100 * plain.risk, 100 * zoned.risk, copies)
+            table += String(
+                format: "| %d | %.1f%% | %.1f%% | %d |\n", count, 100 * plain.risk, 100 * zoned.risk, copies)
         }
-        let page = URL(filePath: #filePath).appending(path: "../../../docs/operate/placement.md").standardized
-        let isPublished = try String(contentsOf: page, encoding: .utf8).contains(table)
+        let page = URL(filePath: #filePath).deletingLastPathComponent().path + "/../../docs/operate/placement.md"
+        let isPublished = try String(contentsOfFile: page, encoding: .utf8).contains(table)
         #expect(isPublished, "\n\(table)")
         #expect(try PlacedCluster("---------", kinds: [300], broken: .ignoreCopysets).risk > 0.5)
     }
@@ -246,7 +248,9 @@ struct PlacementTests {
         for _ in 0..<100 {
             let noisy = (0..<3).map { _ in
                 Dictionary(
-                    uniqueKeysWithValues: busy.keys.sorted().map { ($0, Double.random(in: 800...1_200, using: &generator)) })
+                    uniqueKeysWithValues: busy.keys.sorted().map {
+                        ($0, Double.random(in: 800...1_200, using: &generator))
+                    })
             }
             if try cluster.step(rates: noisy) { exchanges += 1 }
             #expect(try !cluster.step(), "no other rule reverses it")

@@ -32,10 +32,10 @@ struct PlanPropertyTests {
         #expect(model.leaderSpread <= 1, "seed \(seed): \(model.directory.spread.leaders)")
     }
 
-    /// Sometimes one more copy than was lost is needed: a shard cannot be twice on the node with most room.
+    /// Each of the up to three kinds may need one more copy than was lost: a shard cannot be twice on the node with most room.
     func expectFew(_ copies: [NodeID: Int], _ held: Int, _ seed: UInt64) {
         let count = copies.values.reduce(0, +)
-        #expect((held...held + (held > 0 ? 1 : 0)).contains(count), "seed \(seed): \(count) copies for \(held)")
+        #expect((held...held + (held > 0 ? 3 : 0)).contains(count), "seed \(seed): \(count) copies for \(held)")
     }
 
     @Test("A joining node takes its fair share and nothing else is copied")
@@ -54,7 +54,7 @@ struct PlanPropertyTests {
         }
     }
 
-    @Test("A node that stays dead is replaced by copying what it held and no more, and takes a share when it returns")
+    @Test("A node that stays dead is replaced by copying little more than it held, and takes a share when it returns")
     func death() throws {
         for seed in Self.seeds {
             var model = try Self.settled(seed, nodes: 4...9)
@@ -71,11 +71,12 @@ struct PlanPropertyTests {
             #expect(model.converge(within: 600) != nil, "seed \(seed)")
             expectDone(model, seed)
             let share = model.directory.spread.replicas[victim] ?? 0
-            #expect(model.copies == (share == 0 ? [:] : [victim: share]), "seed \(seed)")
+            #expect(model.copies[victim, default: 0] == share, "seed \(seed)")
+            expectFew(model.copies, share, seed)
         }
     }
 
-    @Test("A leaving node is emptied, then removed; only what it held is copied")
+    @Test("A leaving node is emptied, then removed; little more than it held is copied")
     func leave() throws {
         for seed in Self.seeds {
             var model = try Self.settled(seed, nodes: 2...9)

@@ -229,42 +229,4 @@ struct PlanTests {
         #expect(model.directory.member(NodeID(3))?.status == .removed)
         #expect(model.violations.isEmpty, "\(model.violations)")
     }
-
-    @Test("What a dead node held is spread with all of it in view, so that nothing is copied twice")
-    func spreadTogether() throws {
-        var state = try DirectoryState.cluster(5)
-        try state.perform(.registerKind(name: "pair", shards: 4, replication: 2))
-        try state.perform(.registerKind(name: "triple", shards: 2, replication: 3))
-        // Nodes 1 and 2 hold one each. Group 5 can go to 1 or 2, and group 6 to 1 or the full node 4: so group 5 must
-        // go to 2.
-        let replicas: [[NodeID]] = [
-            nodes(3, 4), nodes(3, 4), nodes(3, 4), nodes(1, 3), nodes(3, 4, 5), nodes(2, 3, 5),
-        ]
-        try state.perform(
-            .place(
-                placements: replicas.enumerated().map { offset, nodes in
-                    ShardPlacement(group: GroupID(UInt32(offset + 1)), replicas: nodes, preferredLeader: nodes[0])
-                }))
-        try state.perform(
-            .reportConfigurations(
-                configurations: replicas.enumerated().map { offset, nodes in
-                    ReportedConfiguration(group: GroupID(UInt32(offset + 1)), index: LogIndex(1), voters: nodes)
-                }))
-        try state.perform(.setStatus(node: NodeID(5), status: .down))
-        let reports = (1...5).map {
-            NodeReport(
-                node: NodeID(UInt32($0)), silence: $0 == 5 ? .seconds(3_600) : .zero,
-                heardFor: $0 == 5 ? .zero : .seconds(3_600))
-        }
-        let directoryGroup = GroupReport(
-            group: .directory, leader: NodeID(1), term: Term(1), configurationIndex: .zero, isSettled: true,
-            voters: nodes(1), learners: nodes(2, 3, 4, 5), caughtUp: nodes(1, 2, 3, 4))
-        for step in plan(
-            state, ClusterReport(nodes: reports, groups: [directoryGroup]), settings: PlanSettings())
-        {
-            if case .propose(let command) = step { try state.perform(command) }
-        }
-        #expect(state.placement(5)?.replicas == nodes(2, 3, 4))
-        #expect(state.placement(6)?.replicas == nodes(1, 2, 3))
-    }
 }

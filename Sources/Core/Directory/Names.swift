@@ -29,7 +29,8 @@ public enum Names {
     package static func checkZone(_ name: String?, preferred: String? = nil) throws(DirectoryRefusal) {
         for case let name? in [name, preferred] { try check(name, what: "zone") }
         guard name == nil, let preferred else { return }
-        throw DirectoryRefusal(.malformedName, "the zone '\(preferred)' is preferred, but this node has none; add --zone")
+        throw DirectoryRefusal(
+            .malformedName, "the zone '\(preferred)' is preferred, but this node has none; add --zone")
     }
 
     private static func check(_ name: String, what: String) throws(DirectoryRefusal) {

@@ -31,16 +31,19 @@ package enum OperatorLogRequest: Codable, Sendable {
     case listActs
 }
 
+extension DirectoryRefusal {
+    package static let actsNotRecorded = DirectoryRefusal(
+        .formatHoldout,
+        "the cluster records operators' acts once all nodes are upgraded and `holdfast cluster finalize` has run")
+}
+
 extension DirectoryState {
     package static let actsMax = 1_000
     private static let actFieldBytesMax = 160
 
     /// - Throws: while a member may run a program that cannot read acts.
     package func checkThatActsAreRecorded() throws(DirectoryRefusal) {
-        guard formatFloor < FormatVersion.third else { return }
-        throw DirectoryRefusal(
-            .formatHoldout,
-            "the cluster records operators' acts once all nodes are upgraded and `holdfast cluster finalize` has run")
+        if formatFloor < FormatVersion.third { throw .actsNotRecorded }
     }
 
     /// The events that record `act` at `time`, with its texts shortened; none if it is recorded already.

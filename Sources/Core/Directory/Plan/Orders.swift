@@ -113,7 +113,8 @@ extension Planner {
         // no zone keeps a majority while the next replica is copied.
         let most = surplus.filter(isAlive).map { zones.count(group.voters, beside: $0) }.max()
         let deadFirst =
-            surplus.filter { !isAlive($0) } + surplus.filter { isAlive($0) && zones.count(group.voters, beside: $0) == most }
+            surplus.filter { !isAlive($0) }
+            + surplus.filter { isAlive($0) && zones.count(group.voters, beside: $0) == most }
         for node in deadFirst where node != group.leader {
             if let order = order(group, .remove(node: node, keeping: keeping)) { return order }
         }

@@ -137,17 +137,27 @@ struct ReplicaPlan {
     }
 
     /// The best nodes for a shard, or for one more shard: those that have it, then the emptiest. May be too few.
-    private func choose(for offset: Int?, _ kind: Kind, among hosts: [NodeID], quota: Int) -> [NodeID] {
+    /// - Parameter shared: how many shards each two nodes share. Few break a tie, so that a lost node's replicas can go
+    ///   to all others.
+    private func choose(
+        for offset: Int?, _ kind: Kind, among hosts: [NodeID], quota: Int, shared: [NodeID: [Int]] = [:]
+    ) -> [NodeID] {
+        var partners: [[Int]] = []
         let current = offset.map { replicas[$0] } ?? []
-        func rank(_ node: NodeID) -> (Int, Int, Int, Int, NodeID) {
+        func rank(_ node: NodeID) -> (Int, Int, Int, Int, Int, NodeID) {
             let claim = !current.contains(node) ? 2 : offset.flatMap { pin($0, kind) } == node ? 0 : 1
             let hasData = offset.map { shards[$0].reported.contains(node) } ?? false
-            return (claim, hasData ? 0 : 1, counts[node, kind.number].kind, counts.total(node), node)
+            let count = counts[node, kind.number]
+            // The total only decides who gets a new kind's last replicas. Before, it would always group the same nodes.
+            let isEarly = !shared.isEmpty && (count.kind + 2) * kind.hosts.count <= kind.record.shards * kind.wanted
+            let total = isEarly ? 0 : count.total
+            return (claim, hasData ? 0 : 1, count.kind, total, partners.reduce(0) { $0 + $1[node.slot] }, node)
         }
         var candidates = hosts.filter { nodes[$0.slot].canTake || current.contains($0) }
         var chosen: [NodeID] = []
         while chosen.count < kind.wanted, let best = candidates.min(by: { rank($0) < rank($1) }) {
             chosen.append(best)
+            if let row = shared[best] { partners.append(row) }
             let isFull = zones.count(chosen, beside: best) == quota
             candidates.removeAll { $0 == best || (isFull && zones[$0] == zones[best]) }
         }
@@ -179,10 +189,14 @@ struct ReplicaPlan {
     mutating func placeNewKind() {
         guard let kind = kinds.last else { return }
         var offers = offers(kind)
+        var shared: [NodeID: [Int]] = [:]
         for offset in kind.record.offsets {
             let set = emptiest(offers, kind) ?? 0
             place(offset, of: kind, on: offers[set])
-            offers[set] = choose(for: nil, kind, among: kind.sets[set], quota: kind.quota)
+            for one in offers[set] {
+                for other in offers[set] { shared[one, default: nodes.map { _ in 0 }][other.slot] += 1 }
+            }
+            offers[set] = choose(for: nil, kind, among: kind.sets[set], quota: kind.quota, shared: shared)
         }
     }
 

@@ -172,7 +172,9 @@ extension Engine {
         }
     }
 
-    private var ownRequest: OpenRequest { OpenRequest(request: .cluster(.status), origin: .none, hops: 0, arrived: now) }
+    private var ownRequest: OpenRequest {
+        OpenRequest(request: .cluster(.status), origin: .none, hops: 0, arrived: now)
+    }
 
     func clusterReport() -> ClusterReport {
         let since = coordinator.since ?? now

@@ -1,0 +1,39 @@
+internal import Foundation
+package import HoldfastDirectory
+package import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+extension OperatorAct {
+    /// `user@host` of this process. Under `sudo`, the user who called it.
+    package static var localSource: String {
+        var host = [CChar](repeating: 0, count: 256)
+        gethostname(&host, 255)
+        let user = ProcessInfo.processInfo.environment["SUDO_USER"] ?? NSUserName()
+        return (user.isEmpty ? "\(getuid())" : user) + "@"
+            + String(decoding: host.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    }
+}
+
+extension ClusterAccess {
+    /// Records an act in the directory, once, with the coordinator's time.
+    package func record(_ act: OperatorAct, timeout: Duration) async throws(Failure) {
+        var act = act
+        act.id = .random()
+        let _: ClusterMap = try await ask(.recordAct(act: act), timeout)
+    }
+
+    /// What operators did, oldest first.
+    package func acts(timeout: Duration) async throws(Failure) -> [OperatorAct] { try await ask(.listActs, timeout) }
+
+    private func ask<D: Decodable>(_ request: OperatorLogRequest, _ timeout: Duration) async throws(Failure) -> D {
+        let response = await perform(.cluster(.directory((try? JSON.encode(request)) ?? [])), timeout: timeout)
+        // A coordinator of release 0.2 does not know the request.
+        if case .failed(let failed) = response, failed.failure.code == .malformed {
+            let refusal = DirectoryRefusal.actsNotRecorded
+            throw Failure(Failure.Code(refusal.code), refusal.message)
+        }
+        return try response.decoded()
+    }
+}
