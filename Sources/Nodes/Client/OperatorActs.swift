@@ -32,7 +32,7 @@ extension ClusterAccess {
         // A coordinator of release 0.2 does not know the request.
         if case .failed(let failed) = response, failed.failure.code == .malformed {
             let refusal = DirectoryRefusal.actsNotRecorded
-            throw Failure(Failure.Code(refusal.code), refusal.message)
+            throw Failure(Failure.Code(refusal.code.rawValue), refusal.message)
         }
         return try response.decoded()
     }
