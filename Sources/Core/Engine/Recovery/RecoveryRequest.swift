@@ -24,8 +24,11 @@ extension Engine {
             switch request {
             case .survey: break
             case .freeze(let lineage, let epoch, let groups): try freeze(groups, lineage: lineage, epoch: epoch)
-            case .takeOver(let record, _):
-                try takeOverDirectory(record)
+            case .takeOver(let record, let source):
+                let nodes = record.lineage.map(\.description).joined(separator: ", ")
+                var act = OperatorAct(source: source, action: "recover", subject: "without nodes \(nodes)")
+                if case .client(let client, _) = pending.origin.caller { act.caller = clients.name(of: client) }
+                try takeOverDirectory(record, act)
             }
             respond(to: pending.origin, .json(try survey()))
         } catch {
@@ -73,13 +76,16 @@ extension Engine {
         }
     }
 
-    private func takeOverDirectory(_ record: RecoveryRecord) throws(RequestFailure) {
-        let directory = try directoryAtEndOfLog()
+    private func takeOverDirectory(_ record: RecoveryRecord, _ act: OperatorAct) throws(RequestFailure) {
+        var directory = try directoryAtEndOfLog()
         guard directory.lineage != record.lineage else { return }
         guard let replica = directoryReplica, let takeover = record.takeovers.first, takeover.group == .directory,
             takeover.node == node, takeover.kept == replica.raft.lastIndex, record.lineage == lineage,
-            replica.raft.isFrozen, replica.raft.term.epoch == record.epoch, let events = directory.events(of: record)
+            replica.raft.isFrozen, replica.raft.term.epoch == record.epoch, var events = directory.events(of: record)
         else { throw .otherRecovery }
+        for event in events { directory.apply(event) }
+        // The events have raised the format floor, so it is not refused.
+        events += (try? directory.record(act, at: wall.milliseconds)) ?? []
         let entry = EntryRecord(
             entity: [], firstRevision: 0, events: DirectoryMachine.encode(events), request: nil, fingerprint: 0,
             reply: [], recordedAt: wall)

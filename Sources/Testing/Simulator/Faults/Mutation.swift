@@ -145,7 +145,14 @@ public struct Mutation: Sendable {
         Mutation("drop-truncation", .dropTruncation, 14, "a cut log is cut on disk as well"),
     ]
 
-    private static let zones: [Mutation] = []
+    private static let zones: [Mutation] = [
+        Mutation("ignore-zones", .ignoreZones, 1, "a shard's replicas are in different zones", faults: [.zones]),
+        Mutation(
+            "ignore-zones-of-voters", .ignoreZonesOfVoters, 1, "no zone has most of the directory's voters",
+            faults: [.zones]),
+        Mutation(
+            "ignore-preferred-zone", .ignorePreferredZone, 1, "owners are in the preferred zone", faults: [.zones]),
+    ]
 
     private static let recovery: [Mutation] = [
         Mutation(

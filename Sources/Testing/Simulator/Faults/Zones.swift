@@ -5,6 +5,12 @@ internal import HoldfastPrimitives
 extension Scenario {
     mutating func drawZones(_ generator: inout RandomGenerator) {
         zones = Array(["a", "b", "c", "d"].prefix(generator.pick([2, 3, 3, 3, 4])))
+        settings.preferredZone = generator.pick([nil, "b"])
+        settings.plan.zonePatience = .seconds(1)
+        settings.copyBytesPerSecondMax = generator.pick([32 << 10, 64 << 20])
+        if generator.chance(1, of: 2) {
+            (settings.plan.loadWindow, settings.plan.loadGainMin) = (.milliseconds(300), 1)
+        }
     }
 }
 
@@ -21,5 +27,25 @@ extension Simulation {
         return true
     }
 
-    var misplacement: String? { nil }
+    var misplacement: String? {
+        guard scenario.has(.zones) else { return nil }
+        func zone(_ node: NodeID) -> String? { hostOfNode[node].flatMap { hosts[$0].zone } }
+        let directory = watch.directory
+        let zones = Set(directory.membersUp.map { zone($0.id) })
+        let voters = directory.directoryVoters
+        if zones.count > 2, zones.contains(where: { name in 2 * voters.count { zone($0) == name } > voters.count }) {
+            return "one zone has most of the directory's voters \(voters),"
+        }
+        for shard in directory.shards where shard.pinnedLeader == nil {
+            if Set(shard.replicas.map(zone)).count < min(shard.replicas.count, zones.count) {
+                return "the replicas \(shard.replicas) of \(shard.name) are in too few zones,"
+            }
+            if let preferred = scenario.settings.preferredZone, shard.replicas.map(zone).contains(preferred),
+                shard.preferredLeader.flatMap(zone) != preferred
+            {
+                return "the owner of \(shard.name) is outside the preferred zone,"
+            }
+        }
+        return nil
+    }
 }

@@ -128,7 +128,8 @@ extension Simulation {
         host.fullFloor = nil
         if load?.older != nil { host.runsOlderCode = isChaos && chance(1, of: 2) }
         hostOfNode[node] = host.number
-        let settings = scenario.settings
+        var settings = scenario.settings
+        settings.zone = host.zone
         let engine = Engine(
             recovery: Recovery(
                 identity: host.disk.identity, peers: host.disk.peers.keys.sorted().map { host.disk.peers[$0]! },
