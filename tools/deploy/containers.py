@@ -206,12 +206,13 @@ def stop_all():
     containers.clear()
 
 
-def wait_until_healed(pod):
-    def members():
-        return [each["status"] for each in map(json.loads, pod.cli("cluster members --json").splitlines())]
+def members(pod):
+    return map(json.loads, pod.cli("cluster members --json").splitlines())
 
+
+def wait_until_healed(pod):
     wait("the new pod is ready", pod.passes_probes)
-    wait("the old member is removed", lambda: sorted(members()) == ["removed", "up", "up", "up"])
+    wait("the old member is removed", lambda: sorted(each["status"] for each in members(pod)) == ["removed", "up", "up", "up"])
     pod.cli("cluster wait 3 --settled")
 
 
@@ -256,16 +257,21 @@ def try_kubernetes():
     second.start()
     third.start()
     wait_until_healed(first)
+    lost = [str(each["node"]) for each in members(third) if each["status"] == "up" and third.host not in each["address"]]
     second.lose_volume()
     assert first.cli("counter increment alice") == "2"
 
-    print("== two empty pods found none either")
+    print("== two empty pods found none either, and join after a recovery")
     first.lose_volume()
     for pod in first, second:
         pod.start()
     for pod in first, second:
         wait("the pod waits", lambda: "no seed has taken this node in" in pod.log.read_text())
         assert not pod.passes_probes()
+    third.cli(f"cluster recover {' '.join(lost)} --yes")
+    perform("kubectl rollout status statefulset/holdfast")
+    first.cli("cluster wait 3 --settled")
+    assert first.cli("counter increment alice") == "3"
     stop_all()
 
     print("== the manifest with the application's image")
