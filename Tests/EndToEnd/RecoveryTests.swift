@@ -100,7 +100,7 @@ extension EndToEnd {
 
 /// An entry of a shard's log.
 private struct Place: Hashable, Decodable {
-    static let counters = 40
+    static let counters = 80
 
     var shard: String
     var index: UInt64

@@ -146,32 +146,33 @@ public struct Mutation: Sendable {
     ]
 
     private static let zones: [Mutation] = [
-        Mutation("ignore-zones", .ignoreZones, 1, "a shard's replicas are in different zones", faults: [.zones]),
+        Mutation("ignore-zones", .ignoreZones, 27, "a shard's replicas are in different zones", faults: [.zones]),
         Mutation(
-            "ignore-zones-of-voters", .ignoreZonesOfVoters, 1, "no zone has most of the directory's voters",
+            "ignore-zones-of-voters", .ignoreZonesOfVoters, 16, "no zone has most of the directory's voters",
             faults: [.zones]),
         Mutation(
-            "ignore-preferred-zone", .ignorePreferredZone, 1, "owners are in the preferred zone", faults: [.zones]),
+            "ignore-preferred-zone", .ignorePreferredZone, 9, "owners are in the preferred zone", faults: [.zones]),
     ]
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 6, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 73, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
         Mutation(
             "recover-without-every-node", .recoverWithoutEveryNode, 12, "every node answers or is given up",
             faults: [.recovery]),
-        Mutation("keep-any-log", .keepAnyLog, 6, "a recovery keeps the best remaining log", faults: [.recovery]),
+        Mutation("keep-any-log", .keepAnyLog, 12, "a recovery keeps the best remaining log", faults: [.recovery]),
         Mutation(
             "take-over-before-durable", .takeOverBeforeDurable, 44,
             "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
         Mutation(
-            "campaign-while-frozen", .campaignWhileFrozen, 13, "a frozen replica does not campaign", faults: [.recovery]
+            "campaign-while-frozen", .campaignWhileFrozen, 468, "a frozen replica does not campaign",
+            faults: [.recovery]
         ),
         Mutation(
-            "accept-other-lineage", .acceptOtherLineage, 12, "nodes of different lineage refuse each other",
+            "accept-other-lineage", .acceptOtherLineage, 6, "nodes of different lineage refuse each other",
             faults: [.recovery]),
         Mutation("forget-lineage", .forgetLineage, 22, "the lineage is on disk", faults: [.recovery]),
     ]

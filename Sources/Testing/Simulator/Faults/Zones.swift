@@ -37,7 +37,8 @@ extension Simulation {
             return "one zone has most of the directory's voters \(voters),"
         }
         for shard in directory.shards where shard.pinnedLeader == nil {
-            if Set(shard.replicas.map(zone)).count < min(shard.replicas.count, zones.count) {
+            // Three zones are enough for five replicas.
+            if Set(shard.replicas.map(zone)).count < min(shard.replicas.count, zones.count, 3) {
                 return "the replicas \(shard.replicas) of \(shard.name) are in too few zones,"
             }
             if let preferred = scenario.settings.preferredZone, shard.replicas.map(zone).contains(preferred),
