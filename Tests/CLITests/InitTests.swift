@@ -36,10 +36,10 @@ import Testing
         func lastStage(_ dockerfile: String) -> [Substring]? {
             dockerfile.split(separator: "\nFROM ").last?.split(separator: "\n").filter { !$0.hasPrefix("COPY") }
         }
-        let own = URL(fileURLWithPath: #filePath + "/../../../deploy/Dockerfile").standardized
+        let own = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../deploy/Dockerfile"
         let files = try Starter(name: "shop", holdfast: .checkout("/src/holdfast")).files
         let written = try #require(files.first { $0.path == "Dockerfile" }).text.replacing("shop", with: "holdfast")
-        #expect(lastStage(written) == lastStage(try String(contentsOf: own, encoding: .utf8)))
+        #expect(lastStage(written) == lastStage(try String(contentsOfFile: own, encoding: .utf8)))
     }
 
     @Test func `a repository is named as SwiftPM does`() throws {
