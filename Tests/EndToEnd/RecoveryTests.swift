@@ -77,7 +77,6 @@ extension EndToEnd {
                 let report = try await stage.recover(["node2", "3"], at: first)
                 #expect(try await stage.recover(["2", "3", "--yes"], at: first) == report)
                 #expect(try await stage.recover(["2", "3", "--yes"], at: first) == report, "done before")
-                try await stage.expect(["cluster", "log"], at: first, 0, "without nodes 2, 3")
                 #expect(await (try stage.begin(nodes[2].launch)).waitForExit() == .code(76))
 
                 let lost = answered.subtracting(try await stage.entries(of: [first]))

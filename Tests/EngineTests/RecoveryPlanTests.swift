@@ -90,6 +90,7 @@ import Testing
         for (_, request) in try freeze(node).requests(source: "test") { _ = node.ask(request.request) }
         try node.pass(.seconds(5)) { shard.servingTerm != nil }
         #expect(node.engine.directory?.nextNode == nodes[3])
+        #expect(node.engine.directory?.acts.map { [$0.action, $0.subject] } == [["recover", "without nodes 2, 3"]])
 
         let token = node.ask(.command(send))
         try node.pass(.seconds(5)) { node.responses[token] != nil }
