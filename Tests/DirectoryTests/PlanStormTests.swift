@@ -120,13 +120,13 @@ struct PlanStormTests {
             model.groups[offset].learners = some(0...2).filter { !voters.contains($0) }
             model.groups[offset].caughtUp = Set(voters)
             model.groups[offset].leader = voters.randomElement(using: &model.generator)
-            model.groups[offset].index = 7
+            model.groups[offset].index += 7
             // The directory may not have received the report.
             guard Bool.random(using: &model.generator) else { continue }
             try model.directory.perform(
                 .reportConfigurations(configurations: [
                     ReportedConfiguration(
-                        group: shard.group, index: LogIndex(7), voters: voters,
+                        group: shard.group, index: LogIndex(model.groups[offset].index), voters: voters,
                         learners: model.groups[offset].learners)
                 ]))
         }
