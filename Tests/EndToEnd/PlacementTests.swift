@@ -23,7 +23,7 @@ extension EndToEnd {
                     try await Task.sleep(for: .milliseconds(200))
                     owned = [:]
                     for line in try await stage.run(["cluster", "shards"], at: nodes[0]).output.split(separator: "\n") {
-                        guard let match = line.prefixMatch(of: /(\S+)\/\d+ +([123]) /) else { continue }
+                        guard let match = line.prefixMatch(of: #/(\S+)\/\d+ +([123]) /#) else { continue }
                         owned[match.1, default: [0, 0, 0]][Int(match.2)! - 1] += 1
                     }
                 }
