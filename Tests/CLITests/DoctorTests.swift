@@ -221,6 +221,8 @@ import Testing
         #expect(
             try problems(cluster { ($0.members[1].isDiskImpaired, $0.members[1].format) = (true, 2) })
                 == [.disks, .versions])
+        let old = try cluster { for member in 0...2 { $0.members[member].format = 2 } }
+        #expect(text(old).contains("an older Holdfast runs on node 1 and perhaps others"))
         let mixed = try cluster {
             $0.programs = (UInt32(1)...3).map {
                 RunningKinds(node: NodeID($0), kinds: [RunningKinds.Version(kind: "counter", version: min($0, 2))])

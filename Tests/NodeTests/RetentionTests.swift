@@ -128,6 +128,9 @@ struct RetentionTests {
         guard unreadMax > 1_000 else {
             // A consumer that is too far behind gets an error, rather than filling the disk.
             while try first() < 200 { try await Task.sleep(for: .milliseconds(50)) }
+            while await !node.concerns().contains(where: { $0.hasPrefix("consumer-stopped") }) {
+                try await Task.sleep(for: .milliseconds(50))
+            }
             await node.stop()
             return
         }

@@ -79,7 +79,12 @@ extension ClusterStatus {
     private var versionProblems: [Problem] {
         var found: [Problem] = []
         let older = members.filter { ($0.format ?? .max) < FormatVersion.newest }.map(\.node)
-        if !older.isEmpty {
+        if older.contains(coordinator) {
+            // Every node speaks the older format with it.
+            let message =
+                "an older Holdfast runs on node \(coordinator) and perhaps others, and may not report its problems"
+            found.append(Problem(.versionsDiffer, nodes: [coordinator], message))
+        } else if !older.isEmpty {
             let message = "an older Holdfast runs on \(Problem.list(nodes: older)), and may not report its problems"
             found.append(Problem(.versionsDiffer, nodes: older, message))
         }

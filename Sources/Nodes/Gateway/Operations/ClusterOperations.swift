@@ -82,6 +82,10 @@ extension ClusterOverview {
             return overview
         }
         status.problems = status.problems ?? map.problems
+        // A client asks its nodes in turn, and during an upgrade only the newer ones have the list.
+        for _ in status.members where status.problems == nil {
+            status.problems = try? await cluster.clusterMap(timeout: .seconds(1)).problems
+        }
         var overview = ClusterOverview(status)
         if let held = await cluster.heldTimers(status, timeout: timeout) {
             overview.heldTimers = HeldTimersLine(count: held.count, since: Timestamp.iso8601(milliseconds: held.oldest))
