@@ -32,7 +32,9 @@ struct StatusTests {
         while try await owned().count > 1, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }
         // The directory of two members has one voter.
         #expect(try await owned() == ["directory"])
-        while await !one.obstacles().contains(where: { $0.hasPrefix("no-majority") }), ContinuousClock.now < end {
+        while await (one.obstacles() + one.concerns()).count(where: { $0.hasPrefix("no-majority") }) < 2,
+            ContinuousClock.now < end
+        {
             try await Task.sleep(for: .milliseconds(50))
         }
         let problems = try #require(await one.status().problems)
