@@ -18,6 +18,8 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+        # The upgrade is tried from an earlier release.
+        with: {fetch-depth: 0}
       - run: git config --global --add safe.directory "$PWD"
       - run: tools/release .build/published
       - run: tools/try-package .build/published
