@@ -28,6 +28,36 @@ extension EndToEnd {
                     }
                 }
                 #expect(isEven && owned["account"]?.sorted() == [3, 3, 4], "\(owned)")
+                let status = try await stage.run(["cluster", "status"], at: nodes[0]).output
+                #expect(status.contains("a: 1 2; b: 3") && status.contains("until there are three zones"), "\(status)")
+            }
+        }
+    }
+
+    @Suite struct ClusterLogTests {
+        @Test func `the command line's acts are listed, also after a restore`() async throws {
+            try await Stage.run { stage in
+                var launch = try stage.launch("node1", arguments: ["--shards", "1"])
+                launch.executable = try builtProgram("holdfast-examples")
+                launch.environment["HOLDFAST_EXAMPLES_WEBHOOK"] = "http://127.0.0.1:\(try FreePorts.pick(1)[0])/"
+                let node = try await stage.start(launch)
+                _ = try await stage.start(stage.launch("node2", seeds: [node.address]))
+                let backup = stage.folder + "/backup"
+                for command in [
+                    "cluster remove 2", #"entity send account alice deposit {"cents":1}"#,
+                    "entity erase account alice --yes", "cluster move account/0 1", "effects pause receipt",
+                    "outbox retry --all", "timers release", "cluster finalize", "cluster backup --to \(backup)",
+                ] {
+                    let result = try await stage.run(
+                        command.components(separatedBy: " "), at: node, environment: ["SUDO_USER": "ops"])
+                    #expect(result.exit == .code(0), "\(command): \(result)")
+                }
+                let copy = try stage.launch("copy")
+                #expect(try await stage.run(["journal", "restore", "--from", backup, "--data", copy.data]).exit == .code(0))
+                let log = try await stage.run(["cluster", "log"], at: stage.start(copy)).output
+                let rows = log.split(separator: "\n").dropFirst().map { $0.split(separator: " ") }
+                #expect(rows.map { $0[3] } == ["remove", "erase", "move", "pause", "retry", "release", "finalize", "restore"])
+                #expect(rows.dropLast().allSatisfy { $0[2].hasPrefix("ops@") } && !log.contains("alice"), "\(log)")
             }
         }
     }

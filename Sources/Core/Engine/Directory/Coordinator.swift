@@ -235,10 +235,12 @@ extension Engine {
                 copies: directory.directoryVotersWanted, commit: own.report.commit,
                 behind: own.behind), at: 0)
         let members = directory.members.map { state(of: $0, owned: owned[$0.id] ?? 0, replicas: held[$0.id] ?? 0) }
-        return ClusterStatus(
+        var status = ClusterStatus(
             cluster: cluster, coordinator: node, members: members, shards: shards,
             programs: runningKinds(directory.members.filter { $0.status != .removed }.map(\.id)),
             timersHeldBefore: directory.timersHeldBefore, format: directory.formatFloor, problems: problems)
+        status.zoneWarning = directory.zoneWarning
+        return status
     }
 
     private func isReachable(_ peer: NodeID) -> Bool { peer == node || peers.isInReach(peer) }
