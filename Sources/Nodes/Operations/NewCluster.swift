@@ -3,6 +3,7 @@ import HoldfastDirectory
 import HoldfastEngine
 import HoldfastJSON
 package import HoldfastJournal
+import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
@@ -34,7 +35,10 @@ enum NewCluster {
     }
 
     /// Writes a directory with one member and these kinds.
-    static func write(to file: JournalFile, _ cluster: UniqueID, kinds: [KindRecord]) throws -> DirectoryState {
+    /// - Parameter old: the directory that is restored, whose acts are kept; nil for an import.
+    static func write(to file: JournalFile, _ cluster: UniqueID, kinds: [KindRecord], after old: DirectoryState? = nil)
+        throws -> DirectoryState
+    {
         let now = WallTime(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
         var state = DirectoryState()
         var commands: [DirectoryCommand] = [
@@ -53,7 +57,13 @@ enum NewCluster {
         let term = Term(1)
         var entries: [Entry] = []
         for command in commands {
-            let events = try state.decide(command)
+            var events = try state.decide(command)
+            if command == commands.last {
+                let act = OperatorAct(
+                    source: OperatorAct.localSource, action: old == nil ? "import" : "restore",
+                    subject: old.map { "a backup of cluster \($0.cluster)" } ?? "an export")
+                events += try (old?.acts ?? []).map { .acted(act: $0) } + state.record(act, at: now.milliseconds)
+            }
             for event in events { state.apply(event) }
             let record = EntryRecord(
                 entity: [], firstRevision: 0, events: try JSON.encode(events), request: nil, fingerprint: 0, reply: [],

@@ -97,7 +97,7 @@ package struct Restoration {
         self.progress = progress
         try NewCluster.make(in: folder) { file, cluster in
             (summary.cluster, summary.shards) = (cluster.description, 0)
-            let new = try NewCluster.write(to: file, cluster, kinds: old.kinds)
+            let new = try NewCluster.write(to: file, cluster, kinds: old.kinds, after: old)
             for shard in new.shards { try write(shard, to: file) }
         }
     }

@@ -16,6 +16,7 @@ extension HTTPOperation {
             .get, "/v1/cluster", id: "cluster", "Show problems, members, shards, owners and lag",
             role: .read, label: "cluster", responses: .read(overviewSchema, named: "Cluster")
         ) { Answer(json: try await ClusterOverview.of($0.backend, timeout: $0.timeout)) },
+        clusterLog,
         HTTPOperation(
             .post, "/v1/cluster/move", id: "move", "Choose a shard's owner; null lets the cluster choose",
             role: .operate,
@@ -112,7 +113,7 @@ private func moveShard(_ request: APIRequest) async throws -> Answer {
     let group = GroupID(kind.firstGroup.rawValue + UInt32(shard.number))
     _ = try await request.backend.change(
         body.node.map { .move(group: group, node: NodeID($0)) } ?? .unpin(group: group), timeout: request.timeout)
-    request.audit("move a shard", body.shard)
+    await request.audit("move", "\(shard) to " + (body.node.map { "node \($0)" } ?? "any node"))
     return Answer(.accepted, json: body)
 }
 
@@ -121,14 +122,14 @@ private func removeNode(_ request: APIRequest) async throws -> Answer {
     struct Body: Codable { var node: UInt32 }
     let body = try await request.body(as: Body.self)
     _ = try await request.backend.change(.remove(node: NodeID(body.node)), timeout: request.timeout)
-    request.audit("remove a node", "\(body.node)")
+    await request.audit("remove", "node \(body.node)")
     return Answer(.accepted, json: body)
 }
 
 private func finalizeFormat(_ request: APIRequest) async throws -> Answer {
     let format = FormatVersion.newest
     _ = try await request.backend.change(.finalizeFormat(floor: format), timeout: request.timeout)
-    request.audit("finalize the format", "\(format)")
+    await request.audit("finalize", "format \(format)")
     return Answer(json: FinalizedFormat(format: format))
 }
 

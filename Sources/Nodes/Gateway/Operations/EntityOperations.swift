@@ -158,7 +158,10 @@ private func erase(_ request: APIRequest) async throws -> Answer {
         throw GatewayError.malformed("the entity id is not UTF-8")
     }
     let questions = try await request.questions(about: request.target.kind)
-    return Answer(json: try await ErasureDocument(erasing: entity, by: questions, patience: .seconds(1)))
+    let document = try await ErasureDocument(erasing: entity, by: questions, patience: .seconds(1)) {
+        await request.audit("erase", $0)
+    }
+    return Answer(json: document)
 }
 
 /// The result of an erasure, as HTTP and `--json` show it.
@@ -176,8 +179,12 @@ package struct ErasureDocument: Encodable, Sendable {
     }
 
     /// Erases an entity and waits for a limited time until its data has left the journals.
-    package init(erasing entity: String, by questions: KindQuestions, patience: Duration) async throws(Failure) {
+    /// - Parameter audit: gets the erasure's place before the wait.
+    package init(
+        erasing entity: String, by questions: KindQuestions, patience: Duration, audit: (String) async -> Void
+    ) async throws(Failure) {
         let (shard, receipt) = try await questions.erase(entity)
+        await audit("entry \(receipt.index) of \(shard)")
         let progress = try await questions.standing(of: receipt, in: shard, patience: patience)
         self.receipt = Receipt(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision)
         (clean, pending) = (progress.clean.sorted(), progress.pending.sorted { $0.node < $1.node })

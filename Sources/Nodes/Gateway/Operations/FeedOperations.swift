@@ -297,7 +297,7 @@ private func readModels(_ request: APIRequest) async throws -> Answer {
 private func rebuildReadModel(_ request: APIRequest) async throws -> Answer {
     let (models, name) = try await readModel(of: request)
     try await models.rebuild(name)
-    request.audit("rebuild a read model", name)
+    await request.audit("rebuild", "read model \(name)")
     return Answer(.accepted, json: ["rebuilding": name])
 }
 
@@ -305,7 +305,7 @@ private func skipChanges(_ request: APIRequest) async throws -> Answer {
     let (models, name) = try await readModel(of: request)
     let skipped = try await models.skip(name)
     guard !skipped.isEmpty else { throw Failure(.notFound, "“\(name)” is not blocked; nothing was skipped") }
-    request.audit("skip changes of a read model", name)
+    await request.audit("skip", "changes of read model \(name)")
     return Answer(json: ["skipped": skipped])
 }
 

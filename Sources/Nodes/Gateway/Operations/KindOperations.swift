@@ -39,7 +39,7 @@ private func listKinds(_ request: APIRequest) async throws -> Answer {
 private func activate(_ request: APIRequest) async throws -> Answer {
     let body = try await request.body(as: ActivationDocument.self)
     try await request.questions(about: body.kind).activate(body.version)
-    request.audit("activate a version", "\(body.kind) \(body.version)")
+    await request.audit("activate", "\(body.kind) version \(body.version)")
     return Answer(json: body)
 }
 
@@ -50,7 +50,7 @@ private func rebuild(_ request: APIRequest) async throws -> Answer {
     }
     let body = try await request.body(as: Body.self)
     let states = try await request.backend.remake(body.id, of: body.kind, timeout: request.timeout)
-    request.audit("remake states", body.id.map { "\(body.kind)/\($0)" } ?? body.kind)
+    await request.audit("remake", body.id == nil ? body.kind : "one \(body.kind)")
     return Answer(json: RebuildDocument(body.kind, states))
 }
 

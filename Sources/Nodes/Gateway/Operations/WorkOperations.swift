@@ -93,7 +93,7 @@ private func retry(_ request: APIRequest) async throws -> Answer {
     guard body.id == nil else { return try await settle(body, isDropped: false, request) }
     guard body.isForMany else { throw GatewayError.malformed("the body needs an “id”, “all”, “kind” or “handler”") }
     let count = try await request.backend.retryWork(ofKind: body.kind, handler: body.handler, timeout: request.timeout)
-    request.audit("retry work", "\(count) of kind \(body.kind ?? "any"), handler \(body.handler ?? "any")")
+    await request.audit("retry", "work of kind \(body.kind ?? "any"), handler \(body.handler ?? "any")")
     return Answer(json: RetriedWork(retried: count))
 }
 
@@ -107,7 +107,7 @@ private func settle(_ body: WorkSelection, isDropped: Bool, _ request: APIReques
         throw GatewayError.malformed("the id “\(id.prefix(200))” is not written KIND/SHARD-NUMBER, as in account/3-17")
     }
     try await request.questions(about: shard.kind).settleWork(in: shard.number, number, isDropped: isDropped)
-    request.audit(isDropped ? "drop work" : "retry work", id)
+    await request.audit(isDropped ? "drop" : "retry", id)
     return Answer(json: body)
 }
 
@@ -180,7 +180,7 @@ private func setPaused(_ isPaused: Bool, _ request: APIRequest) async throws -> 
     struct Body: Codable { var handler: String }
     let body = try await request.body(as: Body.self)
     try await request.backend.pauseEffects(of: body.handler, isPaused, timeout: request.timeout)
-    request.audit(isPaused ? "pause effects" : "resume effects", body.handler)
+    await request.audit(isPaused ? "pause" : "resume", body.handler)
     return Answer(json: body)
 }
 
@@ -207,13 +207,13 @@ private func timers(_ request: APIRequest) async throws -> Answer {
     }
     let body = try await request.body(as: Body.self)
     let timers = try await request.questions(about: body.kind).timers(of: body.id, cancelling: body.cancel)
-    if let name = body.cancel { request.audit("cancel a timer", "\(body.kind)/\(body.id) \(name)") }
+    if body.cancel != nil { await request.audit("cancel", "a timer of one \(body.kind)") }
     return Answer(json: ["timers": timers.map { WorkDocument($0.shard, $0.work) }])
 }
 
 private func releaseTimers(_ request: APIRequest) async throws -> Answer {
     let count = try await request.backend.releaseTimers(timeout: request.timeout)
-    request.audit("release timers", "\(count)")
+    await request.audit("release", "timers")
     return Answer(json: ReleasedTimers(released: count))
 }
 

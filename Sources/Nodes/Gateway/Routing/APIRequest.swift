@@ -26,16 +26,6 @@ struct APIRequest: Sendable {
         try await KindQuestions(kind) { [loop] in await loop.perform($0) }
     }
 
-    /// Logs what an operator did, with the token's name.
-    func audit(_ act: String, _ object: String) {
-        responder.configuration.logger.notice(
-            "an operator's act",
-            metadata: [
-                "act": "\(act)", "object": "\(object.prefix(200))",
-                "caller": "\(caller?.name ?? "anybody: there are no tokens")",
-            ])
-    }
-
     // MARK: Query parameters
 
     func text(_ parameter: Parameter) -> String? { target.query.first { $0.name == parameter.name }?.value }

@@ -16,6 +16,7 @@ struct ClusterCommand: AsyncParsableCommand {
         subcommands: [
             ClusterStatusCommand.self, ClusterMembers.self, ClusterShards.self, ClusterWait.self, ClusterMove.self,
             ClusterRemove.self, ClusterRecover.self, ClusterBackup.self, ClusterFinalize.self, ClusterErasures.self,
+            ClusterLog.self,
         ])
 }
 
@@ -127,10 +128,12 @@ struct ClusterMove: AsyncParsableCommand {
             let group = try map.group(shard)
             guard node != "any" else {
                 _ = try await cluster.change(.unpin(group: group), timeout: end - clock.now)
+                await self.cluster.audit("move", "\(shard) to any node", in: cluster)
                 return output.show(Moved(shard: shard), text: "\(shard) is unpinned: the cluster chooses its owner")
             }
             let target = try map.node(node)
             _ = try await cluster.change(.move(group: group, node: target.id), timeout: end - clock.now)
+            await self.cluster.audit("move", "\(shard) to node \(target.id)", in: cluster)
             while clock.now < end {
                 if let shards = try? await cluster.status(timeout: .seconds(2)).shards,
                     let state = shards.first(where: { $0.group == group }), state.owner == target.id
@@ -177,6 +180,7 @@ struct ClusterRemove: AsyncParsableCommand {
             let target = try await cluster.clusterMap().node(node)
             try check(try await cluster.status(timeout: self.cluster.limit), target)
             _ = try await cluster.change(.remove(node: target.id), timeout: end - clock.now)
+            await self.cluster.audit("remove", "node \(target.id)", in: cluster)
             while clock.now < end {
                 if let map = try? await cluster.clusterMap(timeout: .seconds(2)),
                     map.members.first(where: { $0.id == target.id })?.status == .removed
@@ -236,6 +240,7 @@ struct ClusterFinalize: AsyncParsableCommand {
         let floor = FormatVersion.newest
         try await cluster.withCluster { cluster in
             _ = try await cluster.change(.finalizeFormat(floor: floor), timeout: self.cluster.limit)
+            await self.cluster.audit("finalize", "format \(floor)", in: cluster)
         }
         output.show(
             FinalizedFormat(format: floor),

@@ -56,7 +56,7 @@ struct ConsumerReset: AsyncParsableCommand {
 
     func run() async throws {
         let start = try FeedStart(argument: to)
-        let position = try await cluster.withCluster {
+        let position = try await cluster.act("reset", "consumer \(name)") {
             try await $0.consumers(timeout: cluster.limit).reset(name, to: start)
         }
         if output.json { StandardOutput.json(["name": name, "position": position.map { "\($0)" }]) }
@@ -76,7 +76,9 @@ struct ConsumerDelete: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        try await cluster.withCluster { try await $0.consumers(timeout: cluster.limit).delete(name) }
+        try await cluster.act("delete", "consumer \(name)") {
+            try await $0.consumers(timeout: cluster.limit).delete(name)
+        }
         if output.json { StandardOutput.json(["name": name]) }
     }
 }

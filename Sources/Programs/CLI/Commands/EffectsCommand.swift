@@ -62,7 +62,9 @@ struct HandlerName: ParsableArguments {
     var name: String
 
     func setPaused(_ isPaused: Bool, _ options: ClusterOptions, _ output: OutputOptions) async throws {
-        try await options.withCluster { try await $0.pauseEffects(of: name, isPaused, timeout: options.limit) }
+        try await options.act(isPaused ? "pause" : "resume", name) {
+            try await $0.pauseEffects(of: name, isPaused, timeout: options.limit)
+        }
         if output.json { StandardOutput.json(["handler": name]) }
     }
 }

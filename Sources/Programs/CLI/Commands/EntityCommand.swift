@@ -238,6 +238,7 @@ struct EntityTimers: AsyncParsableCommand {
         let timers = try await cluster.withCluster { cluster in
             let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
             let found = try await questions.timers(of: entity.id, cancelling: cancel)
+            if cancel != nil { await self.cluster.audit("cancel", "a timer of one \(entity.kind)", in: cluster) }
             return cancel == nil ? found.map { WorkDocument($0.shard, $0.work) } : []
         }
         for timer in timers {
@@ -266,7 +267,7 @@ struct EntityRemake: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let document = try await cluster.withCluster {
+        let document = try await cluster.act("remake", id == nil ? kind : "one \(kind)") {
             RebuildDocument(kind, try await $0.remake(id, of: kind, timeout: cluster.limit))
         }
         guard !output.json else { return StandardOutput.json(document) }
@@ -311,7 +312,8 @@ struct EntityErase: AsyncParsableCommand {
         let document = try await cluster.withCluster { cluster in
             let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
             return try await ErasureDocument(
-                erasing: entity.id, by: questions, patience: wait ? self.cluster.longLimit : .seconds(2))
+                erasing: entity.id, by: questions, patience: wait ? self.cluster.longLimit : .seconds(2)
+            ) { await self.cluster.audit("erase", $0, in: cluster) }
         }
         if output.json {
             StandardOutput.json(document)

@@ -80,7 +80,9 @@ struct KindsActivate: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        try await cluster.withCluster { try await $0.questions(about: kind, timeout: cluster.limit).activate(version) }
+        try await cluster.act("activate", "\(kind) version \(version)") {
+            try await $0.questions(about: kind, timeout: cluster.limit).activate(version)
+        }
         if output.json { StandardOutput.json(ActivationDocument(kind: kind, version: version)) }
     }
 }

@@ -22,7 +22,7 @@ struct TimersRelease: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let count = try await cluster.withCluster { try await $0.releaseTimers(timeout: cluster.limit) }
+        let count = try await cluster.act("release", "timers") { try await $0.releaseTimers(timeout: cluster.limit) }
         output.show(ReleasedTimers(released: count), text: "timers released: \(count)")
     }
 }
