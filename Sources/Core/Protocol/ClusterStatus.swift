@@ -52,12 +52,15 @@ public struct ClusterStatus: Codable, Sendable {
     public var format: UInt32?
     /// Nil from an older coordinator.
     package var problems: [Problem]?
+    /// See `DirectoryState.zoneWarning`.
+    package var zoneWarning: String?
 
     public struct MemberState: Codable, Sendable {
         public var node: NodeID
         public var name: String
         public var address: String
         public var status: MemberStatus
+        package var zone: Zone?
         public var isReachable: Bool
         /// Shards that it owns, and shards of which it has a replica.
         public var owned: Int
@@ -74,6 +77,7 @@ public struct ClusterStatus: Codable, Sendable {
             name = member.name
             address = member.address.description
             status = member.status
+            zone = member.zone
             self.isReachable = isReachable
             self.owned = owned
             self.replicas = replicas

@@ -19,6 +19,8 @@ public struct ClusterOverview: Encodable, Sendable {
     public var heldTimers: HeldTimersLine?
     /// The most urgent first.
     package var problems: [Problem]
+    /// Why the cluster would not survive the loss of a zone.
+    package var zoneWarning: String?
 
     /// Timers that were due before the cluster was restored from a backup.
     public struct HeldTimersLine: Encodable, Sendable {
@@ -46,6 +48,10 @@ public struct ClusterOverview: Encodable, Sendable {
         public var owns: Int
         /// How many replicas it has.
         public var replicas: Int
+        /// Its zone, if it has one.
+        public var zone: String?
+        /// Whether that is the preferred zone.
+        public var preferred: Bool?
     }
 
     /// One shard.
@@ -87,12 +93,13 @@ public struct ClusterOverview: Encodable, Sendable {
         cluster = status.cluster.description
         coordinator = status.coordinator.rawValue
         settled = status.isSettled
+        zoneWarning = status.zoneWarning
         problems = status.problems ?? status.diagnosis
         members = status.members.map { member in
             MemberLine(
                 node: member.node.rawValue, name: member.name, address: member.address,
                 status: member.status.rawValue, reachable: member.isReachable, owns: member.owned,
-                replicas: member.replicas)
+                replicas: member.replicas, zone: member.zone?.name, preferred: member.zone?.isPreferred)
         }
         shards = status.shards.map { shard in
             var behind: [String: UInt64] = [:]

@@ -66,7 +66,7 @@ private let overviewSchema = JSONValue.record(
         "cluster": .text, "coordinator": .count, "settled": .flag, "members": .objects, "shards": .objects,
         "problems": .objects,
     ],
-    optional: ["heldTimers": .record(["count": .count, "since": .text])])
+    optional: ["zoneWarning": .text, "heldTimers": .record(["count": .count, "since": .text])])
 
 extension ClusterOverview {
     /// The cluster's state, with the timers that wait for an operator. Without a coordinator, what one node knows.

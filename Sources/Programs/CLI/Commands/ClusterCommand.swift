@@ -317,7 +317,19 @@ extension ClusterOverview {
             "coordinator  \(coordinator == 0 ? "none answers" : "node \(coordinator)")",
             "settled      \(settled ? "yes" : "no: replicas are being created or moved, or nodes are missing")",
             "problems     \(problems.isEmpty ? "none" : "\(problems.count), see below")",
-        ] + (timers ?? [])
+        ] + zoneLines + (timers ?? [])
+    }
+
+    /// As in `a (preferred): 1 2; b: 3`.
+    private var zoneLines: [String] {
+        var nodes: [String: String] = [:]
+        for member in members where member.status != "removed" {
+            guard let name = member.zone else { continue }
+            nodes["\(Zone(name: name, isPreferred: member.preferred == true))", default: ":"] += " \(member.node)"
+        }
+        guard !nodes.isEmpty else { return [] }
+        let list = nodes.map { $0.key + $0.value }.sorted().joined(separator: "; ")
+        return ["zones        \(list)"] + (zoneWarning.map { ["warning      \($0)"] } ?? [])
     }
 
     var memberTable: TextTable {
