@@ -27,7 +27,7 @@ import Transcripts
             #/\bFailure\.Code\("([a-z-]+)"\)/#, #/static let \w+ = (?:Self|Code)\("([a-z-]+)"\)/#,
             #/\b(?:GatewayError|OperationFailure|CommandFailure)\(\s*\.\w+,\s*"([a-z-]+)"/#,
         ]
-        let sources = URL(fileURLWithPath: #filePath).appendingPathComponent("../../../Sources").standardized
+        let sources = URL(fileURLWithPath: #filePath).appendingPathComponent("../../../Sources").standardizedFileURL
         let files = try #require(FileManager.default.enumerator(at: sources, includingPropertiesForKeys: nil))
         var found: Set<String> = []
         for case let file as URL in files where file.pathExtension == "swift" {

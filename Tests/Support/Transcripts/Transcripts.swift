@@ -9,7 +9,7 @@ package struct Transcripts: Sendable {
 
     /// - Parameter path: of the folder, from that of the test on.
     package init(beside file: String = #filePath, in path: String = "Transcripts", ending: String = ".txt") {
-        folder = URL(fileURLWithPath: file).deletingLastPathComponent().appendingPathComponent(path).standardized
+        folder = URL(fileURLWithPath: file).deletingLastPathComponent().appendingPathComponent(path).standardizedFileURL
         self.ending = ending
     }
 
