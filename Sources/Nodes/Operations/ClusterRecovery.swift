@@ -46,14 +46,15 @@ package struct ClusterRecovery: Sendable {
     /// - Parameter source: who asks, for the log of operators' acts.
     package mutating func run(source: String, timeout: Duration) async throws -> RecoveryPlan {
         let end = ContinuousClock.now + timeout
-        var trouble: Failure?
-        repeat {
+        // A named node may have come back since the report.
+        var trouble = try await send(answers.values.map { ($0.address, .survey) })
+        while trouble == nil, ContinuousClock.now < end {
             let plan = try plan()
             if plan.isDone { return plan }
             _ = try await send(plan.requests(source: source).map { (answers[$0.node]!.address, $0.request) })
             try await Task.sleep(for: .milliseconds(50))
             trouble = try await send(answers.values.map { ($0.address, .survey) })
-        } while trouble == nil && ContinuousClock.now < end
+        }
         throw OperationFailure(
             .unavailable, trouble == nil ? "timed-out" : "unavailable",
             "the recovery is not finished (\(trouble?.message ?? "the time is over")). Run the same command again.")

@@ -21,6 +21,8 @@ package enum RecoveryRequest: Hashable, Codable, Sendable {
 extension Engine {
     func dispatch(_ pending: OpenRequest, _ request: RecoveryRequest) {
         do throws(RequestFailure) {
+            // A node of release 0.2 forwards it like any directory command.
+            if pending.origin.isPeer { throw RequestFailure(.invalid, .malformed, "it forwards a step of a recovery") }
             switch request {
             case .survey: break
             case .freeze(let lineage, let epoch, let groups): try freeze(groups, lineage: lineage, epoch: epoch)
@@ -65,8 +67,12 @@ extension Engine {
         guard Set(new).isSuperset(of: lineage), !new.contains(node), (1...Limits.lostNodesMax).contains(new.count),
             (1..<Term.epochMax).contains(epoch), groups.contains(.directory)
         else { throw .otherRecovery }
+        let directory = try directoryAtEndOfLog()
         // A late request must not freeze a group that the record leaves out.
-        guard try directoryAtEndOfLog().lineage != new else { return }
+        guard directory.lineage != new else { return }
+        // No record could name other numbers, so the groups would stay frozen.
+        let numbers = 1...directory.members.count + Limits.lostNodesMax
+        guard new.allSatisfy({ numbers.contains(Int($0.rawValue)) }) else { throw .otherRecovery }
         if new != lineage { notice("a recovery gives up nodes", detail: "nodes \(new) can never return") }
         giveUp(new)
         for replica in groups.compactMap(replica) {

@@ -376,6 +376,11 @@ extension NodeLoop: CallCarrier {
 
 extension NodeLoop: TransportDelegate {
     func admit(_ hello: Hello) -> Admission {
+        let isPeer = hello.role == .peerMain || hello.role == .peerBulk
+        // Before the version: a node of release 0.2 that a recovery gave up stops only if it hears that.
+        if isPeer, hello.identity.node.map(engine.lineage.contains) ?? false, let rejection = meet(hello.identity) {
+            return .reject(rejection)
+        }
         // A node or client that cannot read what this cluster writes is rejected.
         let floor = engine.formatFloor
         let oldest = hello.role == .client ? FormatVersion.oldest : floor
@@ -386,7 +391,7 @@ extension NodeLoop: TransportDelegate {
                     "this cluster runs on format \(floor), which was finalized; the other side knows formats up to "
                         + "\(hello.versions.upperBound): upgrade it"))
         }
-        guard hello.role == .peerMain || hello.role == .peerBulk else { return .welcome }
+        guard isPeer else { return .welcome }
         guard let node = hello.identity.node, node != engine.node else {
             return .reject(Rejection(.malformed, "a node of the cluster must say which one it is"))
         }
