@@ -100,6 +100,16 @@ import Testing
         #expect(leader.replica.journal.work.keys.sorted() == [5, 6] && ids(.timers(of: "c")) == [5])
     }
 
+    @Test mutating func `an entity that has only a timer can be erased after its entries are trimmed`() throws {
+        try run("later", on: "a")
+        var machine = leader.replica.machine
+        let entity = Array("b".utf8)
+        machine.perform([machine.allWork[0].order], of: entity, at: .zero)
+        let submission = machine.submitErasure(
+            of: entity, .init(through: 0, entries: [], keys: [], first: .zero), later: [], wall: .zero, at: .zero, salt: .zero)
+        #expect(submission.code == nil)
+    }
+
     @Test mutating func `a timer that is retried, or given back, fires again after later ones`() throws {
         for entity in ["a", "b", "c"] { try run("later", on: entity) }
         var machine = leader.replica.machine

@@ -55,8 +55,8 @@ extension ShardMachine {
                 entries.append(entry.index)
                 if case .key(let key)? = record.request { keys.append(key) }
             }
-            // If the entity's entries are trimmed, its state still exists.
-            guard !entries.isEmpty || revision > graveyard.origin(of: entity) else {
+            // If the entity's entries are trimmed, its state and its timers still exist.
+            guard !entries.isEmpty || revision > graveyard.origin(of: entity) || work.hasItems(of: entity) else {
                 entities.settle(position)
                 if let grave = graveyard.grave(of: entity) {
                     // A repeated erasure without new events in between.

@@ -235,6 +235,10 @@ struct WorkTable: Sendable {
         }
     }
 
+    func hasItems(of entity: [UInt8]) -> Bool {
+        items(of: Erasure.hash(entity, pepper), flows: 0...EntityKey.timer).contains { _ in true }
+    }
+
     /// The number of an entity's messages and effects that are not parked.
     func countUnderWay(of entity: String) -> Int {
         items(of: hash(of: entity), flows: 0...EntityKey.timer - 1).count { $0.parked == nil }
