@@ -41,7 +41,9 @@ extension EndToEnd {
                 launch.executable = try builtProgram("holdfast-examples")
                 launch.environment["HOLDFAST_EXAMPLES_WEBHOOK"] = "http://127.0.0.1:\(try FreePorts.pick(1)[0])/"
                 let node = try await stage.start(launch)
-                _ = try await stage.start(stage.launch("node2", seeds: [node.address]))
+                var second = try stage.launch("node2", seeds: [node.address])
+                (second.executable, second.environment) = (launch.executable, launch.environment)
+                _ = try await stage.start(second)
                 let backup = stage.folder + "/backup"
                 for command in [
                     "cluster remove 2", #"entity send account alice deposit {"cents":1}"#,
@@ -53,10 +55,14 @@ extension EndToEnd {
                     #expect(result.exit == .code(0), "\(command): \(result)")
                 }
                 let copy = try stage.launch("copy")
-                #expect(try await stage.run(["journal", "restore", "--from", backup, "--data", copy.data]).exit == .code(0))
+                #expect(
+                    try await stage.run(["journal", "restore", "--from", backup, "--data", copy.data]).exit == .code(0))
                 let log = try await stage.run(["cluster", "log"], at: stage.start(copy)).output
                 let rows = log.split(separator: "\n").dropFirst().map { $0.split(separator: " ") }
-                #expect(rows.map { $0[3] } == ["remove", "erase", "move", "pause", "retry", "release", "finalize", "restore"])
+                #expect(
+                    rows.map { $0[3] } == [
+                        "remove", "erase", "move", "pause", "retry", "release", "finalize", "restore",
+                    ])
                 #expect(rows.dropLast().allSatisfy { $0[2].hasPrefix("ops@") } && !log.contains("alice"), "\(log)")
             }
         }

@@ -149,6 +149,14 @@ struct KindFormTests {
         #expect(old.id == 3_903_077_084, "logs keep the id, so it must be the same in every release")
     }
 
+    @Test func `the states of a form that never served have a version, so that they can be upgraded`() throws {
+        let runtimes = KindRuntime.withForms([Basket.self, Counting.self])
+        var shards = try runtimes.map { try ShardMachine(runtime: $0, settings: ShardSettings(), restored: .newborn) }
+        let record = shards[0].formRecord(wall: WallTime(milliseconds: 0), at: .zero, salt: .zero)
+        _ = try shards[1].apply(Entry(term: Term(1), index: LogIndex(1), type: .record, payload: record, checksum: 0))
+        #expect(shards[1].stateMark == runtimes[1].form?.id && shards[1].forms.version(of: shards[1].stateMark) == 1)
+    }
+
     @Test func `events stay readable with new cases and optional members only`() {
         enum Old: Codable { case sold(seat: Int) }
         enum Wider: Codable { case sold(seat: Int, note: String?), returned(seat: Int) }
@@ -159,11 +167,11 @@ struct KindFormTests {
         #expect(!KindForm(Shape<Int, Stricter>.self).readsEvents(of: old))
     }
 
-    @Test func `a decoder that traps on made-up values does not end the process`() async {
+    @Test func `a decoder that traps on made-up values does not end the process`() {
         struct Currency: Codable {
             init(from decoder: any Decoder) throws { if try String(from: decoder).count != 3 { raise(SIGTRAP) } }
         }
         let kind = Shape<Currency, Int>.self
-        #expect(await KindRuntime.withForms([kind])[0].form == KindForm(kind, runsDecoders: false))
+        #expect(KindRuntime.withForms([kind])[0].form == KindForm(kind, runsDecoders: false))
     }
 }

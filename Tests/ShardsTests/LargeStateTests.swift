@@ -25,6 +25,17 @@ import Testing
         }
     }
 
+    /// Relies on the length of its array.
+    private struct Board: Codable {
+        var cells = Array(0..<64)
+
+        init() {}
+        init(from decoder: any Decoder) throws {
+            cells = try decoder.container(keyedBy: CodingKeys.self).decode([Int].self, forKey: .cells)
+            #expect(cells.count == 64, "a decoder never sees a shortened collection")
+        }
+    }
+
     private struct Hall: Entity {
         static let kind = "hall"
         static let commands: Commands<Self> = ["record": Event.self]
@@ -32,6 +43,7 @@ import Testing
         var rows = Array(repeating: Price(), count: 500)
         var seats = Dictionary(uniqueKeysWithValues: (0..<100).map { ("s\($0)", Price()) })
         var text = ""
+        var board = Board()
 
         enum Event: Command {
             case row(at: Int, add: Double)

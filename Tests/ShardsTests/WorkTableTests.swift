@@ -106,7 +106,8 @@ import Testing
         let entity = Array("b".utf8)
         machine.perform([machine.allWork[0].order], of: entity, at: .zero)
         let submission = machine.submitErasure(
-            of: entity, .init(through: 0, entries: [], keys: [], first: .zero), later: [], wall: .zero, at: .zero, salt: .zero)
+            of: entity, .init(through: 0, entries: [], keys: [], first: .zero), later: [], wall: .zero, at: .zero,
+            salt: .zero)
         #expect(submission.code == nil)
     }
 

@@ -68,7 +68,7 @@ public final class Engine {
     /// Whether new requests must wait because the loop has other work. Asked before each one.
     public var isTurnOver: () -> Bool = { false }
     /// Nil unless the program has a tracer.
-    @exclusivity(unchecked) package var traces: Traces?
+    @exclusivity(unchecked) package var traces: RequestSpans?
     /// The effects that this program has handlers for, for display.
     public var effectHandlers: [String] = []
 

@@ -9,7 +9,8 @@ public enum FormatVersion {
     /// Wire version 2 and entry format 2: shards have an age, entities can send messages and set timers and effects, a
     /// fingerprint is a hash of the payload's canonical JSON, and the shard assigns the places of sessions.
     public static let second: UInt32 = 2
-    /// Wire version 3, without changes for clients. Effects have a nonce, which makes their keys unique across clusters.
+    /// Wire version 3 and journal schema 7: work in rows, nonces of effects, flows, forms of kinds, zones, recoveries,
+    /// operators' acts and traces.
     public static let third: UInt32 = 3
     /// The oldest version that this program writes and speaks: that of the release before.
     public static let oldest: UInt32 = second

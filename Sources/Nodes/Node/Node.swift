@@ -197,7 +197,7 @@ public final class Node: ClusterAccess, Service {
     /// does not have it.
     public func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
-        let runtime = await KindRuntime.withForms([kind])[0]
+        let runtime = KindRuntime.withForms([kind])[0]
         try? await onLoop { $0.turn { $0.register(runtime) } }
         _ = try await change(.registerKind(name: E.kind, shards: shards, replication: nil))
         return EntityCollection(channel: self, timeout: .seconds(10))

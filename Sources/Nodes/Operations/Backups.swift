@@ -88,7 +88,7 @@ public enum Backups {
         do {
             let source = try BackupSource(path)
             defer { source.reader.close() }
-            _ = try source.verify(replaying: kinds.map { KindRuntime($0) }, progress: progress)
+            _ = try source.verify(replaying: KindRuntime.withForms(kinds), progress: progress)
         } catch {
             throw .describing(error)
         }

@@ -1,10 +1,11 @@
 extension JSON {
-    /// Encodes a value without most elements of its large collections. It keeps those that `events` probably changed:
-    /// the last one of an array, and those whose key or index occurs in the events.
-    package static func excerpt(of value: some Encodable, changedBy events: [UInt8]) throws(JSONError) -> [UInt8] {
+    /// Whether a value can be written and read back, judged without most elements of its large collections. It keeps
+    /// those that `events` probably changed: the last one of an array, and those whose key or index occurs in the events.
+    package static func isExcerptStorable(of value: some Encodable, changedBy events: [UInt8]) -> Bool {
+        guard let excerpt = (try? JSONValue.parse(events)).map(Excerpt.init) else { return false }
         let output = JSONOutput(reserving: 256, depthMax: depthMax)
-        output.excerpt = Excerpt(try JSONValue.parse(events))
-        return try output.finish(with: value)
+        output.excerpt = excerpt
+        return (try? output.finish(with: value)) != nil && excerpt.wholeParts.allSatisfy { $0.type.canRead($0.json) }
     }
 }
 
@@ -13,9 +14,36 @@ final class Excerpt {
     private var texts: [String] = []
     fileprivate var numbers: [Int] = []
     /// Collections up to this size stay whole.
-    fileprivate static let countMax = 8
+    private static let countMax = 8
+
+    /// The largest values in which nothing was left out. Only these are read back, as an application's decoder may trap
+    /// if elements are missing.
+    fileprivate private(set) var wholeParts: [(type: any Decodable.Type, json: [UInt8])] = []
+    private var shortenings = 0
 
     fileprivate init(_ events: JSONValue) { add(events) }
+
+    typealias Start = (parts: Int, shortenings: Int, byte: Int)
+
+    /// Encodes a value, shortened if it is a large collection. Call `ended` once its JSON is complete.
+    func encode<Value: Encodable>(_ value: Value, to encoder: ValueEncoder, at byte: Int) throws -> Start {
+        let start = (wholeParts.count, shortenings, byte)
+        // The type is tested first, as the cast of a value would unwrap an optional.
+        if Value.self is any Shortenable.Type, let collection = value as? any Shortenable,
+            collection.count > Self.countMax
+        {
+            shortenings += 1
+            try collection.shortened(to: self).encode(to: encoder)
+        } else {
+            try value.encode(to: encoder)
+        }
+        return start
+    }
+
+    func ended(_ type: any Any.Type, from start: Start, in bytes: [UInt8]) {
+        guard shortenings == start.shortenings, let type = type as? any Decodable.Type else { return }
+        wholeParts.replaceSubrange(start.parts..., with: [(type, Array(bytes.dropFirst(start.byte)))])
+    }
 
     private func add(_ value: JSONValue) {
         switch value {
@@ -35,19 +63,18 @@ final class Excerpt {
 
 /// A collection that an excerpt shortens.
 protocol Shortenable {
+    var count: Int { get }
     func shortened(to excerpt: Excerpt) -> any Encodable
 }
 
 extension Array: Shortenable where Element: Encodable {
     func shortened(to excerpt: Excerpt) -> any Encodable {
-        guard count > Excerpt.countMax else { return self }
-        return Set(excerpt.numbers.filter(indices.contains) + [count - 1]).sorted().map { self[$0] }
+        Set(excerpt.numbers.filter(indices.contains) + [count - 1]).sorted().map { self[$0] }
     }
 }
 
 extension Dictionary: Shortenable where Key: Encodable, Value: Encodable {
     func shortened(to excerpt: Excerpt) -> any Encodable {
-        guard count > Excerpt.countMax else { return self }
         var kept = Self()
         for key in excerpt.keys(Key.self) { kept[key] = self[key] }
         return kept
@@ -55,5 +82,9 @@ extension Dictionary: Shortenable where Key: Encodable, Value: Encodable {
 }
 
 extension Set: Shortenable where Element: Encodable {
-    func shortened(to excerpt: Excerpt) -> any Encodable { count > Excerpt.countMax ? Self() : self }
+    func shortened(to excerpt: Excerpt) -> any Encodable { Self() }
+}
+
+extension Decodable {
+    fileprivate static func canRead(_ json: [UInt8]) -> Bool { (try? JSON.decode(Self.self, from: json)) != nil }
 }

@@ -214,16 +214,13 @@ final class JSONOutput {
         detachment = nil
         let place = push(.undecided, type: Value.self)
         let encoder = ValueEncoder(output: self, place: place)
-        // The type is tested first, as the cast of a value would unwrap an optional.
-        if let excerpt, Value.self is any Shortenable.Type, let collection = value as? any Shortenable {
-            try collection.shortened(to: excerpt).encode(to: encoder)
-        } else {
-            try value.encode(to: encoder)
-        }
+        let start = try excerpt?.encode(value, to: encoder, at: bytes.count)
+        if start == nil { try value.encode(to: encoder) }
         if detachment != nil { reattach() }
         while top != outer { closeTop() }
         while frames.count > before { frames.removeLast() }
         detachment = outerDetachment
+        if let start { excerpt?.ended(Value.self, from: start, in: bytes) }
         if let failure { throw failure }
     }
 }

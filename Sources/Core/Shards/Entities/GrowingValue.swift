@@ -61,14 +61,10 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     func encoded() throws(Unreadable) -> [UInt8] { try kind.encode(state: entity) }
 
     /// Checks only an excerpt of a large state; `substitute` covers what that misses. If the excerpt fails, the whole
-    /// state decides, as a type's own decoder may insist on all elements.
+    /// state decides, as a type may read its parts in another way than it writes them.
     func checked(after previous: any EntityValue) throws(Unreadable) -> any EntityValue {
         let maySkip = history.start.bytes > StateSize.small && history.start.bytes + history.eventBytes <= StateSize.max
-        if maySkip, let excerpt = try? JSON.excerpt(of: entity, changedBy: history.runs[count - 1].events),
-            (try? kind.states.decode(excerpt)) != nil
-        {
-            return self
-        }
+        if maySkip, JSON.isExcerptStorable(of: entity, changedBy: history.runs[count - 1].events) { return self }
         let whole: TypedValue<E>
         do { whole = try kind.verified(entity) } catch {
             // A flaw that was missed earlier must not block the entity.

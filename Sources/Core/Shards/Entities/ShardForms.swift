@@ -10,6 +10,8 @@ package struct ShardForms: Codable, Hashable, Sendable {
     /// Nil until an owner records one, which needs format 3.
     package private(set) var newest: KindForm?
     private var served: [Served] = []
+    /// The forms that have marked states on this replica, even if they never served.
+    private var run: [Served] = []
     /// Whether states of several forms of one version may be stored. Concerns this replica only.
     package fileprivate(set) var isMixed = false
 
@@ -48,10 +50,11 @@ package struct ShardForms: Codable, Hashable, Sendable {
     }
 
     /// The version of the code that made a state with that mark.
-    package func version(of mark: UInt32) -> UInt32 { served.first { $0.id == mark }?.version ?? mark }
+    package func version(of mark: UInt32) -> UInt32 { (served + run).first { $0.id == mark }?.version ?? mark }
 
-    fileprivate func mark(of runtime: KindRuntime) -> UInt32 {
+    fileprivate mutating func mark(of runtime: KindRuntime) -> UInt32 {
         guard let own = runtime.form, newest != nil, firstID(of: own.version) != own.id else { return runtime.version }
+        if !run.contains(where: { $0.id == own.id }) { run.append(Served(version: own.version, id: own.id)) }
         return own.id
     }
 

@@ -24,7 +24,8 @@ extension APIRequest {
         logger.notice("an operator's act")
         let act = OperatorAct(caller: caller?.name, source: "http", action: action, subject: subject)
         // A task of its own, so that a caller who hangs up is recorded, too.
-        if case .failure(let error) = await Task(operation: { try await backend.record(act, timeout: timeout) }).result {
+        if case .failure(let error) = await Task(operation: { try await backend.record(act, timeout: timeout) }).result
+        {
             logger.warning("an operator's act may be missing in the cluster's log", metadata: ["error": "\(error)"])
         }
     }

@@ -1,3 +1,4 @@
+internal import Dispatch
 internal import HoldfastEngine
 package import HoldfastEntities
 internal import HoldfastSchemas
@@ -8,23 +9,35 @@ extension KindRuntime {
     private static let forms = Mutex<[ObjectIdentifier: KindForm]>([:])
 
     /// The runtimes of kinds, with the forms of those that an application can change.
-    package static func withForms(_ kinds: [any Entity.Type]) async -> [KindRuntime] {
+    package static func withForms(_ kinds: [any Entity.Type]) -> [KindRuntime] {
         var runtimes = kinds.map { KindRuntime($0) }
         for (place, runtime) in runtimes.enumerated() where !runtime.isSteady && !StableName.isReserved(runtime.name) {
-            runtimes[place].form = await form(of: runtime.entity)
+            runtimes[place].form = form(of: runtime.entity)
         }
         return runtimes
     }
 
     /// Deriving a form feeds made-up values to the application's decoders. They may trap, so a forked copy goes first.
-    private static func form(of kind: any Entity.Type) async -> KindForm {
+    private static func form(of kind: any Entity.Type) -> KindForm {
         if let known = forms.withLock({ $0[ObjectIdentifier(kind)] }) { return known }
-        let end = await withCheckedContinuation { continuation in
-            ForkedTrial.run(
-                1, { _ in _ = KindForm(kind) }, completion: { end, _ in continuation.resume(returning: end) })
-        }
-        let form = KindForm(kind, runsDecoders: end != .ended(after: 0, isProof: true))
+        // A copy proves nothing if it inherits a held lock, so there are several attempts.
+        let traps = (1...3).lazy.map { _ in decodersTrap(of: kind) }.first { $0 != nil }
+        let form = KindForm(kind, runsDecoders: traps != true)
         forms.withLock { $0[ObjectIdentifier(kind)] = form }
         return form
+    }
+
+    /// Nil if the copy gave no proof. Blocks until it has ended.
+    private static func decodersTrap(of kind: any Entity.Type) -> Bool? {
+        let traps = Mutex<Bool?>(nil)
+        let ended = DispatchSemaphore(value: 0)
+        ForkedTrial.run(1) { _ in
+            _ = KindForm(kind)
+        } completion: { end, _ in
+            traps.withLock { $0 = end == .survived ? false : end == .ended(after: 0, isProof: true) ? true : nil }
+            ended.signal()
+        }
+        ended.wait()
+        return traps.withLock { $0 }
     }
 }

@@ -3,7 +3,7 @@ internal import HoldfastEngine
 internal import HoldfastPrimitives
 internal import Tracing
 
-extension Traces {
+extension RequestSpans {
     /// Sends the engine's spans to the program's tracer.
     convenience init(_ tracer: any Tracer, node: NodeID) {
         self.init { name, parent in

@@ -93,7 +93,7 @@ struct NodeStarter: Sendable {
             recovery, seeds, advertised: advertised, listen: reserved, network)
         let loop = loop
         let configuration = configuration
-        let runtimes = await KindRuntime.withForms(kinds + SystemKinds.all)
+        let runtimes = KindRuntime.withForms(kinds + SystemKinds.all)
         let (ready, ended) = (Latch(), Latch())
         let core = try await loop.submit {
             let core = try Self.makeCore(
@@ -357,7 +357,7 @@ struct NodeStarter: Sendable {
                     EngineOutputs.PeerAddress(node: $0.id, address: $0.address.description)
                 })
         }
-        engine.traces = configuration.tracer.map { Traces($0, node: engine.node) }
+        engine.traces = configuration.tracer.map { RequestSpans($0, node: engine.node) }
         let shell = NodeLoop(
             loop: loop, engine: engine, journal: journal, logger: configuration.logger, watchdog: watchdog)
         shell.effects = configuration.effects

@@ -23,7 +23,7 @@ struct CheckCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let kinds = await KindRuntime.withForms(Program.current.kinds + SystemKinds.all)
+        let kinds = Verification.kinds
         if let data = source.data { return try check(try JournalReader(directory: data), kinds) }
         if let from = source.from { return try check(try BackupSource(from).reader, kinds) }
         let path = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-check-\(UUID().uuidString)")

@@ -38,7 +38,8 @@ extension ClusterOptions {
     }
 
     /// Runs `body` with a connection to the cluster, and records it if it succeeds.
-    func act<Value>(_ action: String, _ subject: String, _ body: (Cluster) async throws -> Value) async throws -> Value {
+    func act<Value>(_ action: String, _ subject: String, _ body: (Cluster) async throws -> Value) async throws -> Value
+    {
         try await withCluster { cluster in
             let value = try await body(cluster)
             await audit(action, subject, in: cluster)

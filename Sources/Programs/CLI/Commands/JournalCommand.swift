@@ -353,7 +353,7 @@ extension OutputOptions {
 
 extension Verification {
     /// The kinds whose states this program can rebuild.
-    static var kinds: [KindRuntime] { (Program.current.kinds + SystemKinds.all).map { KindRuntime($0) } }
+    static var kinds: [KindRuntime] { KindRuntime.withForms(Program.current.kinds + SystemKinds.all) }
 
     var text: String {
         "\(entries) entries of \(groups) groups, \(entities) entity states"

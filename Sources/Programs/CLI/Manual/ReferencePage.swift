@@ -124,7 +124,7 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static var ofAlerts: [String] {
         let introduction = """
-            The runbook for the [alert rules](../operate/monitor.md). In parentheses are the problem's name in \
+            The runbook for the alert rules in `deploy/monitoring`. In parentheses are the problem's name in \
             `cluster status`, if it has one, and how long it must last before the alert fires.
             """
         let alerts = sections(Alert.all, heading: \.severity.capitalized) { alert in

@@ -16,7 +16,7 @@ package struct TraceSpan {
 }
 
 /// The spans of requests that have a `traceparent`: forward, decide, flush and commit.
-package final class Traces {
+package final class RequestSpans {
     let start: (_ name: String, _ parent: Traceparent) -> TraceSpan
     /// Spans that end when their caller is answered.
     private var waiting: [Origin.Caller: TraceSpan] = [:]
