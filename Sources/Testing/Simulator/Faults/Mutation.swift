@@ -42,7 +42,7 @@ public struct Mutation: Sendable {
     private static let consensus: [Mutation] = [
         Mutation("vote-before-durable", .voteBeforeDurable, 3, "a vote is sent only when it is on disk"),
         Mutation(
-            "stand-before-durable", .standBeforeDurable, 3,
+            "stand-before-durable", .standBeforeDurable, 2,
             "a candidate asks for votes only when its own vote is on disk"),
         Mutation(
             "acknowledge-before-durable", .acknowledgeBeforeDurable, 1, "a follower acknowledges only what is on disk"),
@@ -55,34 +55,34 @@ public struct Mutation: Sendable {
             "read-without-round", .readWithoutRound, 2_292, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 2_238, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 4_017, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 1200,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
         Mutation("vote-twice", .voteTwice, 1_972, "one vote a term", faults: [.crash, .delay]),
         Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
-        Mutation("keep-divergent-tail", .keepDivergentTail, 14, "what contradicts the leader's log is cut off"),
+        Mutation("keep-divergent-tail", .keepDivergentTail, 3, "what contradicts the leader's log is cut off"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are taken only after one that is the leader's"),
-        Mutation("change-two-members", .changeTwoMembers, 180, "one member at a time"),
+        Mutation("change-two-members", .changeTwoMembers, 42, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
             faults: [.leaderLeaves]),
         Mutation(
-            "commit-beyond-match", .commitBeyondMatch, 1, "a follower commits only what it has as its leader has it"),
-        Mutation("count-other-terms", .countOtherTerms, 14, "only answers of the leader's own term count"),
+            "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only what it has as its leader has it"),
+        Mutation("count-other-terms", .countOtherTerms, 170, "only answers of the leader's own term count"),
         Mutation(
             "follow-older-term", .followOlderTerm, 237, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
-            "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that hears of a newer term steps down"),
+            "keep-leading-in-new-term", .keepLeadingInNewTerm, 9, "a leader that hears of a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 23, "a checkpoint holds the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 32, "a checkpoint holds the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint holds the request keys and their replies"),
         Mutation(
@@ -94,7 +94,7 @@ public struct Mutation: Sendable {
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
         Mutation("take-any-place", .takeAnyPlace, 3, "a session begins only at a place that its shard has given"),
         Mutation(
-            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 3, "a checkpoint that is taken in brings its request ids"),
+            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 14, "a checkpoint that is taken in brings its request ids"),
     ]
 
     private static let engine: [Mutation] = [
@@ -104,18 +104,18 @@ public struct Mutation: Sendable {
         Mutation(
             "answer-by-index", .answerByIndexAlone, 75, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 2_934,
+            "reuse-forward-numbers", .reuseForwardNumbers, 6_481,
             "the number of a passed-on request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
         Mutation(
-            "compare-start-counts", .compareStartCounts, 953,
+            "compare-start-counts", .compareStartCounts, 213,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
             "forget-peers", .forgetPeers, 492, "a node that restarts still knows which processes it has met",
             faults: [.oldImage, .oldImage]),
         Mutation(
-            "follow-old-directory", .followOldDirectory, 36, "a node acts on no older directory than it had",
+            "follow-old-directory", .followOldDirectory, 81, "a node acts on no older directory than it had",
             faults: [.move, .crash]),
         Mutation(
             "give-up-while-member", .giveUpWhileMember, 8,
@@ -142,7 +142,7 @@ public struct Mutation: Sendable {
             "nothing is said not to have happened while another node has a copy of it", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
-        Mutation("drop-truncation", .dropTruncation, 14, "a cut log is cut on disk as well"),
+        Mutation("drop-truncation", .dropTruncation, 3, "a cut log is cut on disk as well"),
     ]
 
     private static let zones: [Mutation] = [
@@ -179,10 +179,10 @@ public struct Mutation: Sendable {
 
     private static let executions: [Mutation] = [
         Mutation(
-            "ignore-suspects", .ignoreSuspects, 3, "what a process may have crashed of is tried before it is executed",
+            "ignore-suspects", .ignoreSuspects, 6, "what a process may have crashed of is tried before it is executed",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 13, "a copy that somebody killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 8, "a copy that somebody killed proves nothing",
             faults: [.poison]),
     ]
 
@@ -199,7 +199,7 @@ public struct Mutation: Sendable {
             "follow-up-apart", .followUpApart, 1, "what follows on an answer completes the message in the same entry",
             load: .purses),
         Mutation(
-            "acknowledge-early", .acknowledgeEarly, 15,
+            "acknowledge-early", .acknowledgeEarly, 27,
             "a receiver forgets what it said only once its sender has completed it", load: .purses),
         Mutation(
             "send-all-at-once", .sendAllAtOnce, 5, "messages of one entity to another arrive in order",
@@ -222,13 +222,13 @@ public struct Mutation: Sendable {
     private static let journal: [Mutation] = [
         Mutation("report-before-flush", .reportBeforeFlush, 3, "a batch is reported when it is flushed"),
         Mutation(
-            "keep-torn-batch", .keepTornBatch, 1_681, "a batch is there as a whole or not at all",
+            "keep-torn-batch", .keepTornBatch, 2_994, "a batch is there as a whole or not at all",
             faults: [.crashAll, .slowDisk]),
         Mutation(
             "go-on-after-write-error", .goOnAfterWriteError, 82, "after an error of write or flush the process ends",
             faults: [.writeError, .crashAll]),
-        Mutation("skip-checksums", .skipChecksums, 22, "what is read is verified", faults: [.flippedBit]),
+        Mutation("skip-checksums", .skipChecksums, 57, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 492, "an old copy of a journal is turned away", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 213, "an old copy of a journal is turned away", faults: [.oldImage]),
     ]
 }
