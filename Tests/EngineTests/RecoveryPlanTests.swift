@@ -40,6 +40,8 @@ import Testing
         let takeovers = try RecoveryPlan(surveys, lost: lost).record.takeovers
         #expect(takeovers[1].node == NodeID(node) && takeovers[1].kept == LogIndex(kept))
         #expect(takeovers[2].kept == .zero && !takeovers[2].isComplete)
+        let mutated = try RecoveryPlan(surveys, lost: lost, broken: [.ignoreKnownCommit]).record.takeovers
+        #expect((mutated[1].node != takeovers[1].node) == (commit == 2))
     }
 
     @Test func `an interrupted recovery goes on with the same plan, even if nobody is named`() throws {
@@ -83,8 +85,13 @@ import Testing
         return try RecoveryPlan([node.document(node.ask(RecoveryRequest.survey.request))], lost: [])
     }
 
-    @Test func `numbers of lost nodes and messages are not used again, and a forgotten message is parked`() throws {
-        let node = try LoneNode(runtime: KindRuntime(Sender.self))
+    @Test(arguments: [false, true])
+    func `numbers of lost nodes and messages are not used again, and a forgotten message is parked`(isBroken: Bool)
+        throws
+    {
+        var settings = EngineSettings()
+        if isBroken { settings.breakRules([.reuseLostWorkNumbers, .guessLostAnswer]) }
+        let node = try LoneNode(settings: settings, runtime: KindRuntime(Sender.self))
         let send = EntityCommand(kind: Sender.kind, entity: [97], name: "send", payload: Array("{}".utf8), request: nil)
         let shard = try #require(node.engine.replica(GroupID(1)))
         for (_, request) in try freeze(node).requests(source: "test") { _ = node.ask(request.request) }
@@ -95,10 +102,10 @@ import Testing
         let token = node.ask(.command(send))
         try node.pass(.seconds(5)) { node.responses[token] != nil }
         let work = try #require(shard.shard?.allWork.first?.id)
-        #expect(work >= 2 << 40)
+        #expect((work < 2 << 40) == isBroken)
         let forgotten = RequestFailure(.invalid, .alreadyAcknowledged, "")
         node.turn { $0.workAnswered(shard.group, work, isDelivery: true, .failed(forgotten)) }
-        #expect(shard.shard?.allWork.first?.parked != nil)
+        #expect((shard.shard?.allWork.first?.parked?.contains("delivered before") != true) == isBroken)
     }
 
     @Test(arguments: [false, true])
@@ -136,7 +143,9 @@ import Testing
             change(&changed)
             return RecoveryRequest.takeOver(record: changed, source: "")
         }
-        for (lineage, epoch) in [(nodes, 2), (lost, 2), (record.lineage, UInt64.max)] {
+        for (lineage, epoch) in [
+            (nodes, 2), (lost, 2), (record.lineage, UInt64.max), (record.lineage + [NodeID(.max)], 2),
+        ] {
             requests.append(.freeze(lineage: lineage, epoch: epoch, groups: [.directory]))
         }
         for request in requests {

@@ -93,7 +93,7 @@ extension Engine {
         case .document: break
         case .failed(let failure) where isDelivery:
             // A recovery or restore lost the entry that completed it. Nobody knows the answer any more.
-            if failure.failure.code == .alreadyAcknowledged {
+            if failure.failure.code == .alreadyAcknowledged, !settings.broken.contains(.guessLostAnswer) {
                 return park(item, because: "it was delivered before, and the answer is lost", in: replica)
             }
             // A command that crashes processes is recorded at the receiver, like a refusal.

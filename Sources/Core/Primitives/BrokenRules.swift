@@ -109,6 +109,9 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let forgetLineage = BrokenRules(117)
     package static let followDirectoryWhileFrozen = BrokenRules(118)
     package static let trustOldReports = BrokenRules(119)
+    package static let ignoreKnownCommit = BrokenRules(120)
+    package static let reuseLostWorkNumbers = BrokenRules(121)
+    package static let guessLostAnswer = BrokenRules(122)
 
     // The simulated journal.
     package static let reportBeforeFlush = BrokenRules(50)

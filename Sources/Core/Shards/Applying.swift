@@ -17,7 +17,7 @@ extension ShardMachine {
         var result: Applied?
         if entry.type == .record {
             result = try applyRecord(entry, beforeEvents)
-        } else {
+        } else if !settings.broken.contains(.reuseLostWorkNumbers) {
             work.begin(epoch: entry.term.epoch)
         }
         applied = entry.index

@@ -144,7 +144,10 @@ private struct Remains {
         (self.group, self.logs, self.epoch, self.committed) = (group, logs, epoch, committed)
         best =
             broken.contains(.keepAnyLog)
-            ? logs.last : logs.filter { $0.has(committed) }.max { ($0.last, $1.node) < ($1.last, $0.node) }
+            ? logs.last
+            : logs.filter { $0.has(committed) || broken.contains(.ignoreKnownCommit) }.max {
+                ($0.last, $1.node) < ($1.last, $0.node)
+            }
     }
 
     /// Whether the group goes on by itself: a voter of its newest members may campaign, and would win.
