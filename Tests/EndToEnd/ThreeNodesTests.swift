@@ -109,6 +109,12 @@ extension EndToEnd {
             try await Stage.run(isAlone: true) { stage in
                 let nodes = try await stage.startThree()
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
+                // A settled cluster has all its replicas, but its owners may still move.
+                let end = ContinuousClock.now + .seconds(30)
+                while try await cluster.status().members.map(\.owned).sorted() != [3, 3, 4] {
+                    try #require(ContinuousClock.now < end, "the owners are not spread")
+                    try await Task.sleep(for: .milliseconds(50))
+                }
                 // Counters in shards that the first two nodes lead.
                 let paused = nodes[2]
                 var counters: [String] = []
