@@ -15,11 +15,11 @@ import Testing
         try await GatewayStage.runNode {
             $0.tokensFile = file.path
         } _: { address in
-            func ask(_ method: String, _ path: String, _ body: String? = nil, as token: String) async throws
+            func ask(_ method: String, _ path: String, _ body: String? = nil, as token: String?) async throws
                 -> HTTPAnswer
             {
                 try await HTTPAnswer.to(
-                    method, "/v1/" + path, ["Authorization: Bearer \(token)"], body: body, at: address)
+                    method, "/v1/" + path, ["Authorization: Bearer \(token ?? "")"], body: body, at: address)
             }
             for (path, body) in [
                 ("entities/counter/alice/increment", #"{"by":1}"#),
