@@ -40,6 +40,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private var hasTask = false
     /// Keeps `parse` from being entered again when it finishes an exchange.
     private var isParsing = false
+    /// Whether bytes have arrived since the last `channelReadComplete`.
+    private var hasRead = false
     private var isReadPaused = false
     /// Whether the client has closed its sending side. Requests in `input` are still answered.
     private var isInputClosed = false
@@ -114,6 +116,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard state != .closing else { return }
+        hasRead = true
         var bytes = unwrapInboundIn(data)
         lastInput = .now()
         if exchange == nil, !parser.isWithinHead(input) { waitingSince = lastInput }
@@ -123,8 +126,12 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// Usually a whole request has arrived by now. If not, its head may be enough for an answer.
     func channelReadComplete(context: ChannelHandlerContext) {
-        advance()
-        loop.runReadyTasks()
+        // NIO also calls this at the end of the input, and then asserts that no answer has closed the channel.
+        if hasRead {
+            hasRead = false
+            advance()
+            loop.runReadyTasks()
+        }
         context.fireChannelReadComplete()
     }
 
