@@ -13,6 +13,25 @@ import Testing
     private static let head = "POST \(path) HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
     private let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "at last")) }
 
+    /// Many clients, so that for some the end of the input and the answer meet in one turn of the loop.
+    @Test func `clients that stop sending get their answers`() async throws {
+        try await GatewayStage.runNode { address in
+            try await withThrowingDiscardingTaskGroup { clients in
+                for number in 0..<200 {
+                    clients.addTask {
+                        try await HTTPConnection.with(address) { reader, writer in
+                            try await writer.send(
+                                "GET /v1/entities/counter/a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+                            try await Task.sleep(for: .microseconds(20 * number))
+                            writer.outbound.finish()
+                            #expect(try await reader.read(until: "HTTP/1.1 200"))
+                        }
+                    }
+                }
+            }
+        }
+    }
+
     @Test func `a body in pieces is one body, and is asked for if the client waits for that`() async throws {
         try await GatewayStage.runNode { address in
             try await HTTPConnection.with(address) { reader, writer in
