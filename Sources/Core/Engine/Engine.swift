@@ -120,6 +120,10 @@ public final class Engine {
     var time: WallTime { clock.time }
 
     var replicas: [Replica] { groups.all }
+    /// The replicas that this tick visits, sorted by group.
+    var activeReplicas: [Replica] { groups.all }
+    /// Makes the next tick visit the replica.
+    func keepActive(_ replica: Replica) {}
     var directoryReplica: Replica? { groups.directory }
     func replica(_ group: GroupID) -> Replica? { groups[group] }
 
