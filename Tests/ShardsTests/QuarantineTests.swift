@@ -264,6 +264,18 @@ struct EventArrayTests {
         #expect(EventArray.count(Array(text.utf8)) == nil)
     }
 
+    @Test func `an only element is told from several, wherever the comma stands`() {
+        func only(_ text: String) -> [UInt8]? { EventArray.onlyElement(of: Array(text.utf8)) }
+        for before in (1...36).map({ String(repeating: "1", count: $0) }) {
+            #expect(only("[\(before)]") == Array(before.utf8))
+            for after in (1...20).map({ String(repeating: "2", count: $0) }) {
+                #expect(only("[\(before),\(after)]") == nil)
+                #expect(only("[[\(before),\(after)]]") == Array("[\(before),\(after)]".utf8))
+            }
+        }
+        for text in ["", "[", "[]", "{1}", "[12"] { #expect(only(text) == nil) }
+    }
+
     @Test("arrays are joined in order, empty ones vanish")
     func joined() {
         let joined = EventArray.joined(["[1,2]", "[]", "[3]"].map { Array($0.utf8) })

@@ -170,6 +170,25 @@ import Testing
         #expect(try receiver.run(message(4, oldest: 4))?.revision == 4)
     }
 
+    @Test func `a record's caller has the same bytes as from Codable`() throws {
+        for (caller, traceparent) in [("till/", nil), (nil, "00-ab"), ("\"Jörg\"\n", "00-ab")] as [(String?, String?)] {
+            let metadata = RecordMetadata(caller: caller, traceparent: traceparent)
+            #expect(try RecordMetadata.coder.encode(metadata) == JSON.encode(metadata))
+            #expect(EntryRecord.caller(in: try JSON.encode(metadata)) == caller)
+        }
+    }
+
+    @Test func `a sorted map that was emptied fills again`() {
+        var map = SortedMap<Int, Int>()
+        for count in [1, 300, 2] {
+            for key in 0..<count { map[key] = key }
+            #expect(map.elements(from: 0).map(\.value) == Array(0..<count))
+            for key in 0..<count { map[key] = nil }
+            #expect(map.first == nil && map[0] == nil && map.count(below: count) == 0)
+            #expect(Array(map.elements(from: 0)).isEmpty)
+        }
+    }
+
     @Test func `a sorted map agrees with a dictionary while it grows and shrinks`() {
         var generator = RandomGenerator(seed: 1)
         var (map, model) = (SortedMap<Int, Int>(), [Int: Int]())

@@ -64,6 +64,10 @@ package struct Erasure: Codable, Hashable, Sendable {
     }
 
     package static func hash(_ entity: [UInt8], _ pepper: UniqueID) -> UInt64 {
+        entity.withUnsafeBytes { hash($0, pepper) }
+    }
+
+    package static func hash(_ entity: UnsafeRawBufferPointer, _ pepper: UniqueID) -> UInt64 {
         Checksum.xxh64(entity, seed: pepper.high) ^ Checksum.xxh64(entity, seed: pepper.low)
     }
 
@@ -228,7 +232,15 @@ extension Action {
 
     /// As `JSON.decode` reads them.
     package static func list(from json: [UInt8]) throws(JSONError) -> [Action] {
-        try JSON.read(json) { json in try json.elements().map(Action.init) }
+        var actions: [Action] = []
+        try JSON.read(json) { json in try json.forEachElement { actions.append(try Action(json: $0)) } }
+        return actions
+    }
+
+    private static func numbers(in json: JSONReader) throws -> [UInt64] {
+        var numbers: [UInt64] = []
+        try json.forEachElement { numbers.append(try $0.uint64()) }
+        return numbers
     }
 
     package init(json: JSONReader) throws {
@@ -236,10 +248,10 @@ extension Action {
         self =
             switch key {
             case "tell": .tell(try EntityMessage(json: value))
+            case "done": .done(try Self.numbers(in: value))
             case "timer": .timer(try TimerOrder(json: value))
             case "cancel": .cancel(try value.string())
             case "perform": .perform(try EffectOrder(json: value))
-            case "done": .done(try value.elements().map { try $0.uint64() })
             default: try json.value()
             }
     }
@@ -254,14 +266,14 @@ extension Action {
 
     /// Whether it may be nested too deeply for an entry; `JSON.encode` then checks exactly.
     private var isDeep: Bool {
-        let payloads: [JSONText?] =
-            switch self {
-            case .tell(let message): [message.payload, message.replied?.payload, message.refused?.payload]
-            case .timer(let order): [order.payload]
-            case .perform(let order): [order.payload, order.done?.payload, order.failed?.payload]
-            default: []
-            }
-        return payloads.contains { $0?.isDeeper(than: JSON.depthMax - 4) ?? false }
+        func isDeep(_ payload: JSONText?) -> Bool { payload?.isDeeper(than: JSON.depthMax - 4) ?? false }
+        return switch self {
+        case .tell(let message):
+            isDeep(message.payload) || isDeep(message.replied?.payload) || isDeep(message.refused?.payload)
+        case .timer(let order): isDeep(order.payload)
+        case .perform(let order): isDeep(order.payload) || isDeep(order.done?.payload) || isDeep(order.failed?.payload)
+        default: false
+        }
     }
 
     /// Writes the only member of its object.

@@ -65,11 +65,17 @@ public struct Counter: Entity, Hashable {
     }
 }
 
-// Synthesized `Codable` is enough for any entity. Benchmarks use the counter, so it also shows how to skip the
-// containers of `Codable`. Both give the same bytes, which a test checks.
+// Synthesized `Codable` is enough for any entity. The rest is what `@Entity` would generate, written out so that this
+// module needs no macros. Both give the same bytes, which a test checks.
 
 extension Counter: DirectJSON {
     public init(json: JSONReader) throws { balance = try json.member("balance").int64() }
+
+    public static func recognize(_ json: [UInt8]) -> Counter? {
+        JSONReader.int64(in: json, after: #"{"balance":"#, before: "}").map(Counter.init(balance:))
+    }
+
+    private init(balance: Int64) { self.balance = balance }
 
     public func write(to json: inout JSONWriter) {
         json.object { $0.member("balance", balance) }

@@ -117,7 +117,7 @@ extension Command {
     /// a client.
     package static func denial(named name: String, isOwn: Bool, isMessage: Bool) -> Failure? {
         let needsOwn = self is any OwnCommand.Type
-        guard self is any InternalCommand.Type, !isOwn, needsOwn || !isMessage else { return nil }
+        guard !isOwn, needsOwn || (!isMessage && self is any InternalCommand.Type) else { return nil }
         let senders = needsOwn ? "the entity itself, by a timer or as a follow-up" : "entities"
         // A shard retries a message that is an unknown command, as a newer version may know it.
         return Failure(

@@ -5,12 +5,14 @@ import HoldfastPrimitives
 public struct Commands<Target: Entity>: Sendable, ExpressibleByDictionaryLiteral {
     /// In the order written.
     public let listed: [(name: String, type: any Command<Target>.Type)]
+    fileprivate let names: TypeNames
 
     /// A type may stand under several names, as after a renaming: it is sent under the first, and taken under all.
     ///
     /// Trap: a name that is listed twice or malformed.
     public init(dictionaryLiteral elements: (String, any Command<Target>.Type)...) {
         listed = elements.map { (name: $0.0, type: $0.1) }
+        names = TypeNames(listed: elements.map { ($0.0, ObjectIdentifier($0.1)) })
         checkListed(elements.map(\.0), of: Target.self)
     }
 
@@ -20,30 +22,33 @@ public struct Commands<Target: Entity>: Sendable, ExpressibleByDictionaryLiteral
     }
 
     /// The stable name of a command type, the first if it has several; nil if it is not listed.
-    public func name(of type: any Command<Target>.Type) -> String? {
-        for entry in listed where entry.type == type { return entry.name }
-        return nil
-    }
+    public func name(of type: any Command<Target>.Type) -> String? { names[ObjectIdentifier(type)] }
 }
 
 /// The queries of one kind of entity, by stable name.
 public struct Queries<Target: Entity>: Sendable, ExpressibleByDictionaryLiteral {
     /// In the order written.
     public let listed: [(name: String, type: any Query<Target>.Type)]
+    fileprivate let names: TypeNames
 
     /// A type may stand under several names, as after a renaming: it is sent under the first, and taken under all.
     ///
     /// Trap: a name that is listed twice or malformed.
     public init(dictionaryLiteral elements: (String, any Query<Target>.Type)...) {
         listed = elements.map { (name: $0.0, type: $0.1) }
+        names = TypeNames(listed: elements.map { ($0.0, ObjectIdentifier($0.1)) })
         checkListed(elements.map(\.0), of: Target.self)
     }
 
     /// The stable name of a query type, the first if it has several; nil if it is not listed.
-    public func name(of type: any Query<Target>.Type) -> String? {
-        for entry in listed where entry.type == type { return entry.name }
-        return nil
-    }
+    public func name(of type: any Query<Target>.Type) -> String? { names[ObjectIdentifier(type)] }
+}
+
+/// The names of listed types. Not generic, as each search of a generic list looks up its metadata.
+private struct TypeNames: Sendable {
+    let listed: [(name: String, type: ObjectIdentifier)]
+
+    subscript(type: ObjectIdentifier) -> String? { listed.first { $0.type == type }?.name }
 }
 
 /// What a read may show.
@@ -88,7 +93,7 @@ extension Command {
     /// - Throws: `.unknownCommand` if the entity does not list this type, `.malformed` if it cannot be encoded (a NaN,
     ///   for example), `.tooLarge`.
     public func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
-        guard let name = Target.commands.name(of: Self.self) else {
+        guard let name = Target.commands.names[ObjectIdentifier(Self.self)] else {
             throw Failure(.unknownCommand, "\(Target.self) does not list \(Self.self) among its commands")
         }
         return EncodedMessage(name: name, payload: try encodedPayload(self, named: name, as: form))
@@ -129,7 +134,7 @@ extension Command {
 extension Query {
     /// - Throws: `.unknownQuery` if the entity does not list this type, `.malformed` if it has no JSON, `.tooLarge`.
     public func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
-        guard let name = Target.queries.name(of: Self.self) else {
+        guard let name = Target.queries.names[ObjectIdentifier(Self.self)] else {
             throw Failure(.unknownQuery, "\(Target.self) does not list \(Self.self) among its queries")
         }
         return EncodedMessage(name: name, payload: try encodedPayload(self, named: name, as: form))
@@ -150,10 +155,7 @@ private func encodedPayload(_ message: some Encodable, named name: String, as fo
 {
     let payload: [UInt8]
     do throws(JSONError) {
-        payload =
-            if let direct = message as? any DirectJSON { try JSON.encode(direct: direct, as: form) } else {
-                try JSON.encode(message, as: form, depth: JSON.depthMax)
-            }
+        payload = try JSON.encode(message: message, as: form)
     } catch {
         throw Failure(.malformed, "\(name) has no JSON: \(error)")
     }

@@ -30,10 +30,10 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
     /// was dropped.
     /// - Parameter newest: converts to the form of this version instead.
     package func today(_ event: [UInt8], of version: UInt32, for newest: UInt32 = .max) throws(JSONError) -> [[UInt8]] {
-        let due = steps.drop { $0.version <= version }.prefix { $0.version <= newest }
-        guard due.contains(where: { $0.mayConcern(event) }) else { return [event] }
+        func isDue(_ step: Upcast) -> Bool { step.version > version && step.version <= newest }
+        guard steps.contains(where: { isDue($0) && $0.mayConcern(event) }) else { return [event] }
         var events = [try JSONValue.parse(event)]
-        for step in due {
+        for step in steps where isDue(step) && events.contains(where: { step.concerns($0) }) {
             var next: [JSONValue] = []
             for event in events { next += try step.read(event) }
             events = next

@@ -94,6 +94,18 @@ public struct JSONCoder<Value: Codable & Sendable>: Sendable {
 }
 
 extension JSON {
+    /// What the value writes if it is `DirectJSON`, else what its `Codable` does; at most `depthMax` deep.
+    package static func encode<Value: Encodable>(message: Value, as form: Form) throws(JSONError) -> [UInt8] {
+        // `Value` and `Direct` are the same type. A cast of the type costs a third of a cast of the value.
+        func write<Direct: DirectJSON>(_: Direct.Type) throws(JSONError) -> [UInt8] {
+            try encode(direct: unsafeBitCast(message, to: Direct.self), as: form)
+        }
+        guard let direct = Value.self as? any DirectJSON.Type else {
+            return try encode(message, as: form, depth: depthMax)
+        }
+        return try write(direct)
+    }
+
     /// What the value writes, at most `depthMax` deep.
     package static func encode(direct value: some DirectJSON, as form: Form = .text) throws(JSONError) -> [UInt8] {
         var writer = JSONWriter(form: form)
@@ -126,10 +138,11 @@ extension JSONReader {
     /// writes it.
     public static func int64(in bytes: [UInt8], after start: StaticString, before end: StaticString) -> Int64? {
         let (first, last) = (start.utf8CodeUnitCount, bytes.count - end.utf8CodeUnitCount)
-        guard first < last, last - first <= 20 else { return nil }
+        guard first < last, last - first <= 20,
+            bytes.has(UnsafeRawBufferPointer(start: start.utf8Start, count: first), at: 0),
+            bytes.has(UnsafeRawBufferPointer(start: end.utf8Start, count: end.utf8CodeUnitCount), at: last)
+        else { return nil }
         return bytes.withUnsafeBufferPointer { bytes in
-            for offset in 0..<first where bytes[offset] != start.utf8Start[offset] { return nil }
-            for offset in last..<bytes.count where bytes[offset] != end.utf8Start[offset - last] { return nil }
             let isNegative = bytes[first] == UInt8(ascii: "-")
             let digits = (isNegative ? first + 1 : first)..<last
             // No empty number, no leading zero, no minus zero.

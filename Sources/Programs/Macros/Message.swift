@@ -140,6 +140,12 @@ struct Message {
             lines += ["\(access)func answer(_ entity: \(target)) -> \(result) {", call, "}"]
         }
         lines.append(DirectCoding(members: parameters.members, access: access).code)
+        if parameters.members.isEmpty {
+            lines += [
+                "\(access)static func recognize(_ json: [UInt8]) -> Self? {",
+                #"json.count == 2 && json[0] == UInt8(ascii: "{") && json[1] == UInt8(ascii: "}") ? Self() : nil"#, "}",
+            ]
+        }
         if parameters.members.contains(where: { $0.fallback != nil }) { lines += codable(access) }
         if isOffered { lines += callable(access) }
         return (lines + ["}"]).joined(separator: "\n")

@@ -17,16 +17,21 @@ final class Document {
 
     /// Decodes the value at `index` with the type's own `init(from:)`, or by a shorter way for some types.
     func decode<Value: Decodable>(_: Value.Type, at index: Int) throws -> Value {
+        if hasOwnForm(Value.self) { return try decodeOwnForm(at: index) }
+        return try decodeByCodable(at: index)
+    }
+
+    /// Not inlined, as its optionals cost a look-up of metadata on entry.
+    @inline(never)
+    private func decodeOwnForm<Value: Decodable>(at index: Int) throws -> Value {
         if ObjectIdentifier(Value.self) == byteArrayType, let value = try byteArray(at: index) as? Value {
             return value
         }
-        if Value.self == JSONText.self, let value = JSONText(checked: Array(bytes[span(of: index)])) as? Value {
-            take(index)
-            return value
-        }
-        if textValueTypes.contains(ObjectIdentifier(Value.self)), let value = try textValue(Value.self, at: index) {
-            return value
-        }
+        return try textValue(Value.self, at: index) ?? decodeByCodable(at: index)
+    }
+
+    @inline(__always)
+    private func decodeByCodable<Value: Decodable>(at index: Int) throws -> Value {
         do {
             return try Value(from: ValueDecoder(document: self, index: index))
         } catch {
@@ -37,6 +42,11 @@ final class Document {
 
     /// The value token of the member `key` of the object at `object`; nil if it has none.
     func member(_ key: String, of object: Int) -> Int? {
+        var key = key
+        return key.withUTF8 { member($0, of: object) }
+    }
+
+    private func member(_ key: UnsafeBufferPointer<UInt8>, of object: Int) -> Int? {
         let start = object + 1
         let token = tokens[object]
         let end = Int(token.next)
@@ -54,6 +64,7 @@ final class Document {
         return nil
     }
 
+    @inline(__always)
     private func found(_ key: Int, in object: Int) -> Int {
         tokens[object].extra = tokens[key + 1].next
         take(key)
@@ -66,24 +77,15 @@ final class Document {
     /// Whether the string token at `index` is `text`, code point by code point.
     ///
     /// Not `==` of `String`, for which a precomposed and a decomposed letter are the same.
-    private func isText(_ text: String, at index: Int) -> Bool {
+    @inline(__always)
+    private func isText(_ text: UnsafeBufferPointer<UInt8>, at index: Int) -> Bool {
         let token = tokens[index]
         if token.kind == .escapedString {
             // An escape is two to six times as long as its character.
-            let count = text.utf8.count
-            guard token.length > count, token.length <= 6 * count else { return false }
-            return unescaped(bytes, token.range).elementsEqual(text.utf8)
+            guard token.length > text.count, token.length <= 6 * text.count else { return false }
+            return unescaped(bytes, token.range).elementsEqual(text)
         }
-        var text = text
-        return text.withUTF8 { utf8 in
-            guard utf8.count == Int(token.length) else { return false }
-            var position = Int(token.offset)
-            for byte in utf8 {
-                if bytes[position] != byte { return false }
-                position &+= 1
-            }
-            return true
-        }
+        return text.count == Int(token.length) && bytes.has(UnsafeRawBufferPointer(text), at: Int(token.offset))
     }
 
     /// The text of the string token at `index`.
@@ -106,8 +108,35 @@ final class Document {
 /// Cached, as the metadata of a generic type is looked up in a table.
 let byteArrayType = ObjectIdentifier([UInt8].self)
 
+/// Whether this module codes the type itself: bytes, and values with a text form.
+func hasOwnForm(_ type: any Any.Type) -> Bool {
+    ObjectIdentifier(type) == byteArrayType || textValueTypes.contains(ObjectIdentifier(type))
+}
+
+extension [UInt8] {
+    /// Whether `text` stands at `start`. Compares four bytes at a time.
+    @inline(__always)
+    func has(_ text: UnsafeRawBufferPointer, at start: Int) -> Bool {
+        guard start >= 0, text.count <= count &- start else { return false }
+        return withUnsafeBytes { bytes in
+            var offset = 0
+            while offset &+ 4 <= text.count {
+                let word = bytes.loadUnaligned(fromByteOffset: start &+ offset, as: UInt32.self)
+                guard word == text.loadUnaligned(fromByteOffset: offset, as: UInt32.self) else { return false }
+                offset &+= 4
+            }
+            while offset < text.count, bytes[start &+ offset] == text[offset] { offset &+= 1 }
+            return offset == text.count
+        }
+    }
+}
+
 extension Document {
     func isNull(at index: Int) -> Bool { tokens[index].kind == .null }
+
+    func hasOneMember(_ object: Int) -> Bool {
+        object + 1 < Int(tokens[object].next) && tokens[object + 2].next == tokens[object].next
+    }
 
     func bool(at index: Int) throws -> Bool {
         switch tokens[index].kind {

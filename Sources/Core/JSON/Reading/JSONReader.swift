@@ -31,32 +31,28 @@ public struct JSONReader {
     public func onlyMember() throws -> (key: String, value: JSONReader) {
         try requireObject()
         let key = index + 1
-        guard key < Int(document.tokens[index].next), document.tokens[key + 1].next == document.tokens[index].next
-        else {
-            throw document.notOneCase(at: index)
-        }
+        guard document.hasOneMember(index) else { throw document.notOneCase(at: index) }
         document.take(key)
         return (document.text(at: key), JSONReader(document, key + 1))
     }
 
-    /// The elements of this array.
+    /// Calls `body` with each element of this array.
     /// - Throws: if this is not an array.
-    package func elements() throws -> [JSONReader] {
+    package func forEachElement(_ body: (JSONReader) throws -> Void) throws {
         guard document.tokens[index].kind == .array else { throw document.mismatch([Any].self, "an array", at: index) }
-        var elements: [JSONReader] = []
-        elements.reserveCapacity(Int(document.tokens[index].extra))
         var element = index + 1
         while element < Int(document.tokens[index].next) {
-            elements.append(JSONReader(document, element))
+            try body(JSONReader(document, element))
             element = Int(document.tokens[element].next)
         }
-        return elements
     }
 
     /// The value's JSON text.
     package func text() -> JSONText {
         document.take(index)
-        return JSONText(checked: Array(document.bytes[document.span(of: index)]))
+        let span = document.span(of: index)
+        return JSONText(
+            checked: document.bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[span])) })
     }
 
     /// The value, of any type.

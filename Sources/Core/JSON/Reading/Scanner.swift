@@ -24,8 +24,9 @@ struct Scanner {
         self.depthMax = depthMax
     }
 
-    mutating func skipSpace() {
-        while position < bytes.count {
+    @inline(__always)
+    private mutating func skipSpace() {
+        while position < bytes.count, bytes[position] <= ASCII.space {
             switch bytes[position] {
             case ASCII.space, ASCII.newline, ASCII.carriageReturn, ASCII.tab: position &+= 1
             default: return
@@ -33,6 +34,7 @@ struct Scanner {
         }
     }
 
+    @inline(__always)
     private mutating func scanValue(depth: Int) throws(JSONError) {
         skipSpace()
         guard position < bytes.count else { throw unexpected("a value") }
@@ -48,6 +50,7 @@ struct Scanner {
         }
     }
 
+    @inline(never)
     private mutating func scanObject(depth: Int) throws(JSONError) {
         let index = try open(.object, depth: depth)
         skipSpace()
@@ -56,12 +59,16 @@ struct Scanner {
             return
         }
         var members = 0
+        var (keyBits, sharedBits): (UInt64, UInt64) = (0, 0)
         while true {
             skipSpace()
             guard position < bytes.count, bytes[position] == ASCII.quote else {
                 throw unexpected(members == 0 ? "a key in quotes or `}`" : "a key in quotes")
             }
             try scanString()
+            let bits = bits(ofKey: tokens[tokens.count - 1])
+            sharedBits |= keyBits & bits
+            keyBits |= bits
             skipSpace()
             guard position < bytes.count, bytes[position] == ASCII.colon else { throw unexpected("`:`") }
             position &+= 1
@@ -73,10 +80,11 @@ struct Scanner {
             guard bytes[position] == ASCII.comma else { throw unexpected("`,` or `}`") }
             position &+= 1
         }
-        if members > 1 { try checkKeys(of: index, count: members) }
+        if sharedBits != 0 { try checkKeys(of: index, count: members) }
         close(index, extra: UInt32(index + 1))
     }
 
+    @inline(never)
     private mutating func scanArray(depth: Int) throws(JSONError) {
         let index = try open(.array, depth: depth)
         skipSpace()
@@ -97,11 +105,13 @@ struct Scanner {
         close(index, extra: elements)
     }
 
+    private func tooDeep() -> JSONError {
+        JSONError(.tooDeep, "more than \(depthMax) arrays and objects stand within one another", offset: position)
+    }
+
+    @inline(__always)
     private mutating func open(_ kind: Token.Kind, depth: Int) throws(JSONError) -> Int {
-        guard depth <= depthMax else {
-            throw JSONError(
-                .tooDeep, "more than \(depthMax) arrays and objects stand within one another", offset: position)
-        }
+        guard depth <= depthMax else { throw tooDeep() }
         tokens.append(Token(kind: kind, offset: UInt32(truncatingIfNeeded: position)))
         position &+= 1
         return tokens.count - 1
@@ -109,9 +119,11 @@ struct Scanner {
 
     private mutating func close(_ index: Int, extra: UInt32) {
         position &+= 1
-        tokens[index].length = UInt32(truncatingIfNeeded: position) &- tokens[index].offset
-        tokens[index].next = UInt32(truncatingIfNeeded: tokens.count)
-        tokens[index].extra = extra
+        var token = tokens[index]
+        token.length = UInt32(truncatingIfNeeded: position) &- token.offset
+        token.next = UInt32(truncatingIfNeeded: tokens.count)
+        token.extra = extra
+        tokens[index] = token
     }
 
     mutating func append(_ kind: Token.Kind, _ offset: Int, _ length: Int) {
@@ -174,17 +186,34 @@ extension Scanner {
         append(kind, start, position - start)
     }
 
+    @inline(__always)
     private mutating func scanDigits(_ expected: String) throws(JSONError) {
         let start = position
         while position < bytes.count, bytes[position] &- ASCII.zero <= 9 { position &+= 1 }
         if position == start { throw unexpected(expected) }
     }
 
-    /// RFC 8259 §7, and that the bytes are UTF-8 (RFC 3629) and escaped surrogates come in pairs.
+    /// Most strings are ASCII without escapes, and end in this loop.
+    @inline(__always)
     mutating func scanString() throws(JSONError) {
-        let quote = position
-        position &+= 1
-        let start = position
+        let start = position &+ 1
+        let end = bytes.withUnsafeBufferPointer { bytes in
+            var end = start
+            while end < bytes.count, Int8(truncatingIfNeeded: bytes[end]) > 0x22, bytes[end] != ASCII.backslash {
+                end &+= 1
+            }
+            return end
+        }
+        position = end
+        guard end < bytes.count, bytes[end] == ASCII.quote else { return try scanRestOfString(from: start) }
+        append(.string, start, end &- start)
+        position = end &+ 1
+    }
+
+    /// RFC 8259 §7, and that the bytes are UTF-8 (RFC 3629) and escaped surrogates come in pairs.
+    @inline(never)
+    private mutating func scanRestOfString(from start: Int) throws(JSONError) {
+        let quote = start - 1
         var kind = Token.Kind.string
         while position < bytes.count {
             let byte = bytes[position]
@@ -277,6 +306,15 @@ func hexadecimalDigit(_ byte: UInt8) -> UInt8? {
 extension Scanner {
     /// Larger objects are sorted instead of compared pair by pair.
     private static let pairwiseMax = 16
+
+    /// Keys with the same text share a bit, so `checkKeys` can skip an object whose keys share none.
+    @inline(__always)
+    private func bits(ofKey key: Token) -> UInt64 {
+        guard key.kind == .string else { return .max }
+        let (first, length) = (Int(key.offset), Int(key.length))
+        // For an empty key, both bytes are its closing quote.
+        return 1 &<< UInt64(truncatingIfNeeded: Int(bytes[first]) &+ 3 &* Int(bytes[first + length / 2]) &+ 7 &* length)
+    }
 
     /// Throws if two of an object's keys are the same text (code point by code point, however escaped).
     ///

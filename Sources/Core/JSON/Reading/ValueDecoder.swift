@@ -52,6 +52,14 @@ struct ObjectReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     /// In the order of the text, without keys that are not a `Key`.
     var allKeys: [Key] {
+        // An enumeration's case has one key, and a literal costs less than appending in generic code.
+        guard document.hasOneMember(object) else { return collectKeys() }
+        guard let key = Key(stringValue: document.text(at: object + 1)) else { return [] }
+        return [key]
+    }
+
+    @inline(never)
+    private func collectKeys() -> [Key] {
         if ObjectIdentifier(Key.self) == dictionaryKeyType { document.checkDictionaryKeys(of: object) }
         var keys: [Key] = []
         var index = object + 1

@@ -31,8 +31,7 @@ public struct JSONText: Hashable, Sendable, Codable, CustomStringConvertible {
     /// The key and the value of an object's only member, which is how an enumeration's case is encoded; nil for
     /// anything else.
     public var onlyMember: (key: String, value: JSONText)? {
-        guard let document = try? Document(bytes), document.tokens[0].kind == .object, document.tokens.count > 2,
-            document.tokens[2].next == document.tokens[0].next
+        guard let document = try? Document(bytes), document.tokens[0].kind == .object, document.hasOneMember(0)
         else { return nil }
         return (document.text(at: 1), JSONText(checked: Array(bytes[document.span(of: 2)])))
     }
@@ -88,6 +87,7 @@ extension [UInt8] {
     mutating func appendJSON(_ value: Bool) { appendJSON(word: value ? "true" : "false") }
 
     /// Writes digits into the buffer without a `String`.
+    @inline(__always)
     mutating func appendJSON(_ value: some FixedWidthInteger) {
         if value < 0 { append(ASCII.minus) }
         guard let magnitude = UInt64(exactly: value.magnitude) else {
@@ -102,14 +102,15 @@ extension [UInt8] {
             append(ASCII.zero &+ UInt8(truncatingIfNeeded: magnitude))
             return
         }
-        let start = count
-        var rest = magnitude
-        while rest > 0 {
-            let (quotient, digit) = rest.quotientAndRemainder(dividingBy: 10)
-            append(ASCII.zero &+ UInt8(truncatingIfNeeded: digit))
-            rest = quotient
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 20) { digits in
+            var (rest, first) = (magnitude, digits.count)
+            while rest > 0 {
+                first -= 1
+                digits[first] = ASCII.zero &+ UInt8(truncatingIfNeeded: rest % 10)
+                rest /= 10
+            }
+            append(contentsOf: UnsafeBufferPointer(rebasing: digits[first...]))
         }
-        self[start...].reverse()
     }
 
     mutating func appendJSON(_ value: String) {
@@ -124,7 +125,7 @@ extension [UInt8] {
                 appendJSON(escaped: byte)
                 plain = position + 1
             }
-            append(contentsOf: utf8[plain...])
+            append(contentsOf: UnsafeBufferPointer(rebasing: utf8[plain...]))
         }
         append(ASCII.quote)
     }

@@ -197,13 +197,7 @@ final class JSONOutput {
 
     /// Encodes `value` at the end of the buffer with the type's own `encode(to:)`, or by a shorter way for some types.
     func encode<Value: Encodable>(_ value: Value) throws {
-        if ObjectIdentifier(Value.self) == byteArrayType, let value = value as? [UInt8] { return append(value) }
-        if Value.self == JSONText.self, let value = value as? JSONText { return try append(value) }
-        if textValueTypes.contains(ObjectIdentifier(Value.self)), form == .text,
-            let text = (value as? any TextValue)?.jsonText
-        {
-            return append(text)
-        }
+        if hasOwnForm(Value.self) || Value.self == JSONText.self, try appendOwnForm(of: value) { return }
         if let failure { throw failure }
         guard calls < Self.callsMax else { throw tooDeep() }
         calls += 1
@@ -223,12 +217,26 @@ final class JSONOutput {
         if let start { excerpt?.ended(Value.self, from: start, in: bytes) }
         if let failure { throw failure }
     }
+
+    /// - Returns: false if the value's `Codable` has to write it.
+    @inline(never)
+    private func appendOwnForm<Value>(of value: Value) throws -> Bool {
+        if ObjectIdentifier(Value.self) == byteArrayType, let value = value as? [UInt8] {
+            append(value)
+        } else if Value.self == JSONText.self, let value = value as? JSONText {
+            try append(value)
+        } else {
+            guard form == .text, let text = (value as? any TextValue)?.jsonText else { return false }
+            append(text)
+        }
+        return true
+    }
 }
 
 extension JSONOutput {
     func appendNull() { bytes.appendJSON(word: "null") }
     func append(_ value: Bool) { bytes.appendJSON(value) }
-    func append(_ value: some FixedWidthInteger) { bytes.appendJSON(value) }
+    @inline(__always) func append(_ value: some FixedWidthInteger) { bytes.appendJSON(value) }
     func append(_ value: String) { bytes.appendJSON(value) }
 
     /// The shortest text that reads back as the same number.

@@ -8,10 +8,9 @@ public struct JSONWriter {
     private var problem: (any Error)?
     var failure: JSONError? { problem.map(JSONError.init(encoding:)) }
 
-    init(form: JSON.Form = .text) {
+    init(form: JSON.Form = .text, reserving capacity: Int = 64) {
         self.form = form
-        bytes = []
-        bytes.reserveCapacity(64)
+        bytes = Array(unsafeUninitializedCapacity: capacity) { _, _ in }
     }
 
     consuming func take() -> [UInt8] { bytes }
@@ -62,7 +61,8 @@ public struct JSONWriter {
 
     mutating func array<Element>(_ elements: [Element], _ write: (inout JSONWriter, Element) -> Void) {
         bytes.append(ASCII.openBracket)
-        for position in elements.indices {
+        // In generic code, `indices` costs more than writing a small element.
+        for position in 0..<elements.count {
             if position > 0 { bytes.append(ASCII.comma) }
             write(&self, elements[position])
         }
@@ -127,7 +127,7 @@ extension JSON {
 extension JSON {
     /// An array; `write` writes each element.
     package static func array<Element>(_ elements: [Element], _ write: (inout JSONWriter, Element) -> Void) -> [UInt8] {
-        var writer = JSONWriter()
+        var writer = JSONWriter(reserving: 256)
         writer.array(elements, write)
         return writer.take()
     }

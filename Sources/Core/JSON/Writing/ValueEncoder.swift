@@ -99,6 +99,8 @@ struct ObjectWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
         }
     }
 
+    /// Inlined, as the compiler does not specialize it for the integer while `Key` is open.
+    @inline(__always)
     private func integer(_ value: some FixedWidthInteger, _ key: Key) {
         begin(key)
         output.append(value)

@@ -4,6 +4,11 @@ import HoldfastPrimitives
 
 /// A type-erased, immutable state of an entity: commits, roll-backs and checkpoints only pass references.
 protocol EntityValue: AnyObject, Sendable {
+    /// About the size of its JSON; 0 for a state of a fixed size that nobody measured.
+    var bytes: Int { get }
+    /// An estimate of its memory. Collections take several times the size of their JSON.
+    var memoryBytes: Int { get }
+
     func decide(command name: String, payload: [UInt8], in context: Context) -> Decided
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8]
     /// The state after `run`, and the number of its events.
@@ -38,6 +43,7 @@ final class TypedValue<E: Entity>: EntityValue {
     let kind: TypedKind<E>
     /// The size of its JSON; 0 if it was not measured.
     let bytes: Int
+    var memoryBytes: Int { 48 + MemoryLayout<E>.size + (kind.hasFixedSize ? 0 : 4 * bytes) }
 
     init(_ entity: E, of kind: TypedKind<E>, bytes: Int = 0) {
         self.entity = entity
@@ -54,14 +60,13 @@ final class TypedValue<E: Entity>: EntityValue {
     }
 
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8] {
-        guard let answer = kind.queries[name] else { throw kind.unknownQuery(name) }
-        return try answer(payload, entity)
+        try kind.answer(to: name, payload, on: entity)
     }
 
     func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int) {
         guard kind.hasFixedSize else { return try GrowingValue(self).applying(run) }
         var entity = entity
-        let count = try kind.forEachEvent(of: run) { entity.apply($0) }
+        let count = try kind.apply(run, to: &entity)
         return (TypedValue(entity, of: kind), count)
     }
 
@@ -90,27 +95,32 @@ struct TypedReplay<E: Entity>: ReplayedState {
 extension TypedKind {
     @inline(__always)
     func decision(of name: String, _ payload: [UInt8], on entity: E, in context: Context) throws(Failure)
-        -> TypedDecision<E>
+        -> UnappliedDecision
     {
-        guard let place = commands[name] else { throw unknownCommand(name) }
-        return try decisions[place](payload, entity, context)
+        guard let command = commands?.find(name) else { throw unknownCommand(name) }
+        return try command.body(payload, entity, context)
+    }
+
+    @inline(__always)
+    func answer(to name: String, _ payload: [UInt8], on entity: E) throws(Failure) -> [UInt8] {
+        guard let query = queries?.find(name) else { throw unknownQuery(name) }
+        return try query.body(payload, entity)
     }
 
     /// Applies events after a round trip through JSON. So the leader's state is the one that a replay gives, and an
     /// event that cannot be read back never gets into the journal.
     @inline(__always)
-    func record(_ decision: TypedDecision<E>, of name: String, on value: some EntityValue) throws(Failure) -> Decided {
-        switch decision {
-        case .refused(let json, let message):
-            return .unchanged(CommandResult(json: json, refusalMessage: message), [])
-        case .decided(let events, let reply, let actions):
-            guard !events.isEmpty else { return .unchanged(CommandResult(json: reply), actions) }
-            let bytes = try encode(events, of: name)
+    func record(_ decision: consuming UnappliedDecision, of name: String, on value: some EntityValue) throws(Failure)
+        -> Decided
+    {
+        switch consume decision {
+        case .unchanged(let outcome, let actions): return .unchanged(outcome, actions)
+        case .changed(let bytes, let written, let reply, let actions):
             var (next, count): (any EntityValue, Int)
             do throws(Unreadable) {
-                (next, count) = try value.applying(EventRun(bytes, of: E.version))
-                guard count == events.count else {
-                    throw Unreadable(reason: "\(events.count) were written and \(count) read back")
+                (next, count) = try value.applying(EventRun(bytes, of: version))
+                guard count == written else {
+                    throw Unreadable(reason: "\(written) were written and \(count) read back")
                 }
             } catch {
                 throw Failure(.unstorable, "an event of \(name) cannot be read back: \(error.reason)")
@@ -128,13 +138,15 @@ extension TypedKind {
     }
 
     /// One event is the rule, and is faster to encode without the array.
-    private func encode(_ events: [E.Event], of name: String) throws(Failure) -> [UInt8] {
-        let first = EventArray.array(of: try write(events[0], self.events, as: "an event of \(name)"))
+    private static func encode(_ events: [E.Event], by coder: JSONCoder<E.Event>, of name: String) throws(Failure)
+        -> [UInt8]
+    {
+        let first = EventArray.array(of: try write(events[0], coder, as: "an event of \(name)"))
         if events.count == 1, first.count <= Limits.payloadBytesMax { return first }
         var arrays = [first]
         var size = first.count
-        for event in events.dropFirst() {
-            arrays.append(EventArray.array(of: try write(event, self.events, as: "an event of \(name)")))
+        for position in 1..<events.count {
+            arrays.append(EventArray.array(of: try write(events[position], coder, as: "an event of \(name)")))
             size += arrays[arrays.count - 1].count
             if size > Limits.payloadBytesMax { break }
         }
@@ -147,16 +159,16 @@ extension TypedKind {
     /// Calls `body` with the events in today's form.
     /// - Returns: the number of stored events.
     @inline(__always)
-    func forEachEvent(of run: EventRun, _ body: (E.Event) -> Void) throws(Unreadable) -> Int {
+    private func forEachEvent(of run: EventRun, _ body: (E.Event) -> Void) throws(Unreadable) -> Int {
         var count = 0
         let isArray = try EventArray.forEachElement(of: run.events) { (range) throws(Unreadable) in
             do throws(JSONError) {
                 let event = Array(run.events[range])
-                // The same as `E.read`, without an array for the usual single event.
-                if run.version >= E.version {
+                // The same as `E.read`, without an array of typed events.
+                if run.version >= version {
                     body(try events.decode(event))
                 } else {
-                    for event in try E.read(event, of: run.version, by: events) { body(event) }
+                    for event in try upcasts.today(event, of: run.version) { body(try events.decode(event)) }
                 }
             } catch {
                 throw Unreadable(reason: "\(error)")
@@ -167,8 +179,26 @@ extension TypedKind {
         return count
     }
 
-    /// Applies all events or none, without a copy of the state.
+    /// Applies all events or none, without a copy of a state that may be large.
+    @inline(__always)
     func apply(_ run: EventRun, to entity: inout E) throws(Unreadable) -> Int {
+        guard run.version >= version || upcasts.isEmpty, let event = EventArray.onlyElement(of: run.events) else {
+            return try hasFixedSize ? applyToCopy(run, of: &entity) : applyOnceRead(run, to: &entity)
+        }
+        do throws(JSONError) { entity.apply(try events.decode(event)) } catch { throw Unreadable(reason: "\(error)") }
+        return 1
+    }
+
+    @inline(never)
+    private func applyToCopy(_ run: EventRun, of entity: inout E) throws(Unreadable) -> Int {
+        var copy = entity
+        let count = try forEachEvent(of: run) { copy.apply($0) }
+        entity = copy
+        return count
+    }
+
+    @inline(never)
+    private func applyOnceRead(_ run: EventRun, to entity: inout E) throws(Unreadable) -> Int {
         var events: [E.Event] = []
         let count = try forEachEvent(of: run) { events.append($0) }
         for event in events { entity.apply(event) }
@@ -190,17 +220,30 @@ extension TypedKind {
     }
 }
 
+/// A linked list of functions by name. A kind has few, and comparing their names costs less than hashing one.
+private final class Named<Body: Sendable>: Sendable {
+    private let name: String
+    private let next: Named?
+    let body: Body
+
+    init(_ name: String, _ body: Body, before next: Named?) { (self.name, self.body, self.next) = (name, body, next) }
+
+    func find(_ wanted: String) -> Named? { name == wanted ? self : next?.find(wanted) }
+}
+
 /// A kind's commands and queries by stable name. One for each kind and process, shared by all its values.
+///
+/// The compiler cannot specialize this code for an application's types. So the path of a command avoids collections,
+/// optionals and enumerations of `E`: each costs a look-up of metadata, about 330 instructions.
 final class TypedKind<E: Entity>: Sendable {
     typealias Decide =
-        @Sendable (_ payload: [UInt8], _ entity: E, _ context: Context) throws(Failure) ->
-        TypedDecision<E>
+        @Sendable (_ payload: [UInt8], _ entity: E, _ context: Context) throws(Failure) -> UnappliedDecision
     typealias Answer = @Sendable (_ payload: [UInt8], _ entity: E) throws(Failure) -> [UInt8]
 
-    /// Indexes into `decisions`. The dictionary's value is not generic, as look-ups in such a dictionary are slower.
-    let commands: [String: Int]
-    let decisions: [Decide]
-    let queries: [String: Answer]
+    private let commands: Named<Decide>?
+    private let queries: Named<Answer>?
+    private let version = E.version
+    private let upcasts = E.upcasts
     let events = JSONCoder<E.Event>()
     let states = JSONCoder<E>()
     /// Whether each next state is test-encoded before the command is acknowledged.
@@ -209,17 +252,16 @@ final class TypedKind<E: Entity>: Sendable {
     let hasFixedSize = _isPOD(E.self)
 
     init() {
-        var commands: [String: Int] = [:]
-        var decisions: [Decide] = []
-        for listed in E.commands.listed {
-            commands[listed.name] = decisions.count
+        var commands: Named<Decide>?
+        for listed in E.commands.listed.reversed() {
             let decide = Self.decide(listed.type, named: listed.name)
-            decisions.append(Self.guarding(decide, of: listed.type, named: listed.name))
+            commands = Named(listed.name, Self.guarding(decide, of: listed.type, named: listed.name), before: commands)
         }
-        var queries: [String: Answer] = [:]
-        for listed in E.queries.listed { queries[listed.name] = Self.answer(listed.type, named: listed.name) }
+        var queries: Named<Answer>?
+        for listed in E.queries.listed.reversed() {
+            queries = Named(listed.name, Self.answer(listed.type, named: listed.name), before: queries)
+        }
         self.commands = commands
-        self.decisions = decisions
         self.queries = queries
     }
 
@@ -235,24 +277,25 @@ final class TypedKind<E: Entity>: Sendable {
     }
 
     private static func decide<C: Command<E>>(_: C.Type, named name: String) -> Decide {
-        let (commands, replies) = (JSONCoder<C>(), JSONCoder<C.Reply>())
+        let (commands, events) = (JSONCoder<C>(), JSONCoder<E.Event>())
+        let (replies, refusals) = (JSONCoder<C.Reply>(), JSONCoder<C.Refusal>())
         return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
             let command = try read(commands, named: name, from: payload, isWhole: !C.ignoresUnknownMembers)
             let decision: Decision<E.Event, C.Reply>
             do throws(C.Refusal) {
                 decision = try command.decide(entity, in: context)
             } catch {
-                return .refused(
-                    json: try write(error, JSONCoder(), as: "the refusal of \(name)"),
-                    message: String(describing: error))
+                let json = try write(error, refusals, as: "the refusal of \(name)")
+                return .unchanged(CommandResult(json: json, refusalMessage: String(describing: error)), [])
             }
             if let problem = decision.problem {
                 throw Failure(
                     .unstorable, "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
             }
-            return .decided(
-                decision.events, reply: try write(decision.reply, replies, as: "the reply of \(name)"),
-                decision.actions)
+            let (reply, count) = (try write(decision.reply, replies, as: "the reply of \(name)"), decision.events.count)
+            guard count > 0 else { return .unchanged(CommandResult(json: reply), decision.actions) }
+            return .changed(
+                events: try encode(decision.events, by: events, of: name), count: count, reply: reply, decision.actions)
         }
     }
 
@@ -265,9 +308,10 @@ final class TypedKind<E: Entity>: Sendable {
     }
 }
 
-enum TypedDecision<E: Entity> {
-    case decided([E.Event], reply: [UInt8], [Action])
-    case refused(json: [UInt8], message: String)
+/// As `Decided`, before the events are applied.
+enum UnappliedDecision {
+    case changed(events: [UInt8], count: Int, reply: [UInt8], [Action])
+    case unchanged(CommandResult, [Action])
 }
 
 /// Decodes a caller's payload. An empty one stands for `{}`, so that a message without fields needs no body.

@@ -27,6 +27,10 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     private init(_ history: History<E>) { (self.history, count) = (history, history.runs.count) }
     convenience init(_ start: TypedValue<E>) { self.init(History(start)) }
 
+    var bytes: Int { history.start.bytes + history.eventBytes }
+    /// A history has up to three states.
+    var memoryBytes: Int { 3 * history.start.memoryBytes + 96 * history.runs.count + 5 * history.eventBytes }
+
     private var kind: TypedKind<E> { history.start.kind }
     private var entity: E { history.state(after: count) }
 
@@ -45,7 +49,7 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     }
 
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8] {
-        try TypedValue(entity, of: kind).answer(query: name, payload: payload)
+        try kind.answer(to: name, payload, on: entity)
     }
 
     func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int) {
@@ -63,7 +67,7 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     /// Checks only an excerpt of a large state; `substitute` covers what that misses. If the excerpt fails, the whole
     /// state decides, as a type may read its parts in another way than it writes them.
     func checked(after previous: any EntityValue) throws(Unreadable) -> any EntityValue {
-        let maySkip = history.start.bytes > StateSize.small && history.start.bytes + history.eventBytes <= StateSize.max
+        let maySkip = history.start.bytes > StateSize.small && bytes <= StateSize.max
         if maySkip, JSON.isExcerptStorable(of: entity, changedBy: history.runs[count - 1].events) { return self }
         let whole: TypedValue<E>
         do { whole = try kind.verified(entity) } catch {

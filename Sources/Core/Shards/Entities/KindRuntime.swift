@@ -68,7 +68,8 @@ public struct KindRuntime: Sendable {
                 guard let members = try JSONValue.parse(state).object,
                     let upgraded = try E.upgrade(members, from: version)
                 else { return nil }
-                return TypedValue(try kind.states.decode(try JSON.encode(JSONValue.object(upgraded))), of: kind)
+                return TypedValue(
+                    try kind.states.decode(try JSON.encode(JSONValue.object(upgraded))), of: kind, bytes: state.count)
             } catch {
                 throw Unreadable(reason: "the upgrade from version \(version) fails: \(error)")
             }

@@ -31,6 +31,27 @@ package enum EventArray {
         }
     }
 
+    /// The bytes between an array's brackets, if they are not several elements. The caller must parse them.
+    static func onlyElement(of bytes: [UInt8]) -> [UInt8]? {
+        let last = bytes.count - 1
+        guard last >= 2, bytes[0] == UInt8(ascii: "["), bytes[last] == UInt8(ascii: "]") else { return nil }
+        return bytes.withUnsafeBytes { bytes in
+            guard !hasComma(bytes) || endOfElement(in: bytes, from: 1, before: last) == last else { return nil }
+            return Array(UnsafeRawBufferPointer(rebasing: bytes[1..<last]))
+        }
+    }
+
+    /// Looks at 16 bytes at a time; the last block overlaps the one before.
+    private static func hasComma(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        let (comma, last) = (UInt8(ascii: ","), bytes.count - 16)
+        guard last >= 0 else { return bytes.contains(comma) }
+        for block in 0...bytes.count / 16 {
+            let part = bytes.loadUnaligned(fromByteOffset: min(16 * block, last), as: SIMD16<UInt8>.self)
+            if any(part .== comma) { return true }
+        }
+        return false
+    }
+
     /// The element after the comma or bracket at `place`, which is moved behind it; nil if there is none.
     package static func next(in bytes: UnsafeRawBufferPointer, from place: inout Int) -> UnsafeRawBufferPointer? {
         let last = bytes.count - 1
@@ -68,12 +89,10 @@ package enum EventArray {
         return depth == 0 && !isInString && offset == last ? last : nil
     }
 
-    /// An array of one element.
-    static func array(of element: [UInt8]) -> [UInt8] {
-        var array: [UInt8] = []
-        array.reserveCapacity(element.count + 2)
-        array.append(UInt8(ascii: "["))
-        array.append(contentsOf: element)
+    /// An array of one element, in the element's own memory if that has room.
+    static func array(of element: consuming [UInt8]) -> [UInt8] {
+        var array = consume element
+        array.insert(UInt8(ascii: "["), at: 0)
         array.append(UInt8(ascii: "]"))
         return array
     }
@@ -179,9 +198,26 @@ enum RecordedOutcome {
 }
 
 /// The JSON in `EntryRecord.Details.metadata`.
-struct RecordMetadata: Codable {
+struct RecordMetadata: Codable, Sendable {
     var caller: String?
     var traceparent: String?
+}
+
+/// Every message between entities, and every authenticated command, records its caller.
+extension RecordMetadata: DirectJSON {
+    static let coder = JSONCoder<RecordMetadata>()
+
+    init(json: JSONReader) throws {
+        caller = try json.optionalMember("caller")?.string()
+        traceparent = try json.optionalMember("traceparent")?.string()
+    }
+
+    func write(to json: inout JSONWriter) {
+        json.object { json in
+            if let caller { json.member("caller", caller) }
+            if let traceparent { json.member("traceparent", traceparent) }
+        }
+    }
 }
 
 extension EntryRecord {
@@ -193,6 +229,6 @@ extension EntryRecord {
 
     /// The caller in a record's metadata.
     package static func caller(in metadata: [UInt8]) -> String? {
-        (try? JSON.decode(RecordMetadata.self, from: metadata))?.caller
+        (try? RecordMetadata.coder.decode(metadata))?.caller
     }
 }

@@ -3,7 +3,7 @@
 struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     typealias Element = (key: Key, value: Value)
 
-    /// None is empty.
+    /// None is empty, unless it is the only one: a map that fills and empties all the time keeps that memory.
     private var pages: [[Element]] = []
     private(set) var count = 0
 
@@ -23,7 +23,7 @@ struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
             } else if isFound {
                 count -= 1
                 pages[page].remove(at: offset)
-                if pages[page].isEmpty {
+                if pages[page].isEmpty, pages.count > 1 {
                     pages.remove(at: page)
                 } else if page < pages.count - 1, pages[page].count * 4 < pages[page].capacity {
                     // A few long-lived elements must not keep the memory of a full page.
@@ -62,7 +62,7 @@ struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         count += 1
         // Ascending keys fill their pages.
         guard !pages.isEmpty, offset < Self.pageMax else { return pages.append([element]) }
-        pages[page].insert(element, at: offset)
+        if offset == pages[page].count { pages[page].append(element) } else { pages[page].insert(element, at: offset) }
         guard pages[page].count > Self.pageMax else { return }
         let (full, half) = (pages[page], Self.pageMax / 2)
         pages.replaceSubrange(page...page, with: [Array(full[..<half]), Array(full[half...])])

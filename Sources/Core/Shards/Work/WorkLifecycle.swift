@@ -132,7 +132,7 @@ extension ShardMachine {
         }
         if command.caller != nil || command.traceparent != nil {
             let metadata = RecordMetadata(caller: command.caller, traceparent: command.traceparent?.description)
-            record.details!.metadata = try write(metadata, JSONCoder(), as: "the caller's name")
+            record.details!.metadata = try write(metadata, RecordMetadata.coder, as: "the caller's name")
         }
         guard !proposal.actions.isEmpty else { return }
         try checkRoom(for: proposal.actions, of: command, floor: floor)
@@ -140,8 +140,8 @@ extension ShardMachine {
         let flow =
             if let id = command.work, let item = work[id], item.due == nil { item.order.flow } else { UInt64?(0) }
         let now = Moment(record.recordedAt)
-        for (position, action) in proposal.actions.enumerated() {
-            switch action {
+        for position in proposal.actions.indices {
+            switch proposal.actions[position] {
             case .timer(var order):
                 guard let schedule = order.schedule else { continue }
                 let kept = keptTime(of: order, setBy: command)
@@ -236,13 +236,15 @@ extension ShardMachine {
             default: break
             }
         }
-        var (added, ended): ([WorkItem], [WorkItem]) = ([], [])
-        work.apply(
-            actions, of: entity, in: applied.next, at: now, changed: { added.append($0) }, ended: { ended.append($0) })
-        for item in ended {
+        let hasSchedule = schedule != nil
+        var added: [WorkItem] = []
+        work.apply(actions, of: entity, in: applied.next, at: now) { item in
+            if hasSchedule { added.append(item) }
+        } ended: { item in
             schedule?.end(item)
-            completing.remove(item.id)
+            if !completing.isEmpty { completing.remove(item.id) }
         }
-        if schedule != nil { for item in added where work[item.id] == item { schedule!.add(item) } }
+        // A later action of the same entry may have ended an item that an earlier one added.
+        for item in added where work[item.id] === item { schedule!.add(item) }
     }
 }

@@ -53,12 +53,15 @@ struct WorkSchedule: Sendable {
 
     private struct Stream: Hashable, Sendable {
         var entity: String
+        /// The receiving kind or the handler.
         var target: String
+        /// The receiving entity; nil for an effect.
+        var receiver: String?
 
         init?(_ item: WorkItem) {
             entity = item.entity
             switch item.order {
-            case .tell(let message): target = "\(message.kind)/\(message.id)"
+            case .tell(let message): (target, receiver) = (message.kind, message.id)
             case .perform(let order): target = order.effect
             default: return nil
             }
@@ -83,26 +86,32 @@ struct WorkSchedule: Sendable {
 
     mutating func add(_ item: WorkItem, from start: Int64 = .min) {
         guard let stream = Stream(item) else { return nextTimer = min(nextTimer, item.waitingSince) }
-        let last = streams[stream]?.last
-        // A message that an operator retries has arrived before, and later ones may wait for its acknowledgement.
-        let hasArrived = item.id < last ?? 0 && item.type == .message
-        if !hasArrived { streams[stream, default: []].append(item.id) }
-        guard last == nil || hasArrived || !isOrdered else { return }
+        guard Self.enqueue(item, in: &streams[stream, default: []]) || !isOrdered else { return }
         queues[position(of: item)].ready.insert(TimedItem(time: start, id: item.id))
+    }
+
+    /// - Returns: whether the item can start at once.
+    private static func enqueue(_ item: WorkItem, in stream: inout Deque<UInt64>) -> Bool {
+        // A message that an operator retries has arrived before, and later ones may wait for its acknowledgement.
+        if item.id < stream.last ?? 0, item.type == .message { return true }
+        stream.append(item.id)
+        return stream.count == 1
     }
 
     /// The item is completed, cancelled or parked: the next one in its stream can start.
     mutating func end(_ item: WorkItem) {
         let queue = position(of: item)
         queues[queue].busy.remove(item.id)
-        if attempts.removeValue(forKey: item.id) != nil { queues[queue].failures[item.id] = nil }
+        if !attempts.isEmpty, attempts.removeValue(forKey: item.id) != nil { queues[queue].failures[item.id] = nil }
         answers[item.id] = nil
-        guard let stream = Stream(item), let place = streams[stream]?.firstIndex(of: item.id) else { return }
-        streams[stream]!.remove(at: place)
-        if streams[stream]!.isEmpty {
-            streams[stream] = nil
-        } else if place == 0 {
-            queues[queue].ready.insert(TimedItem(time: .min, id: streams[stream]![0]))
+        guard let key = Stream(item), let stream = streams.index(forKey: key),
+            let place = streams.values[stream].firstIndex(of: item.id)
+        else { return }
+        if streams.values[stream].count == 1 {
+            streams.remove(at: stream)
+        } else {
+            streams.values[stream].remove(at: place)
+            if place == 0 { queues[queue].ready.insert(TimedItem(time: .min, id: streams.values[stream][0])) }
         }
     }
 

@@ -5,28 +5,49 @@ package import HoldfastPrimitives
 
 /// A message to another entity, a timer or an effect. Part of the shard's replicated state from the entry that creates
 /// it to the entry that completes it.
-package struct WorkItem: Codable, Hashable, Sendable {
+///
+/// An immutable class, as tables and schedules pass items around, and a copy would count the references to all parts.
+package final class WorkItem: Codable, Hashable, Sendable {
     /// Ascending, and never reused.
-    package var id: UInt64
+    package let id: UInt64
     /// The entity that created it.
-    package var entity: String
-    package var order: Action
+    package let entity: String
+    package let order: Action
     /// The time of the decision, in milliseconds since 1970.
-    package var since: Int64
+    package let since: Int64
     /// When a timer is due.
-    package var due: Int64?
+    package let due: Int64?
     /// Why it waits for an operator.
-    package var parked: String?
+    package let parked: String?
+
+    init(id: UInt64, entity: String, order: Action, since: Int64, due: Int64?, parked: String? = nil) {
+        (self.id, self.entity, self.order) = (id, entity, order)
+        (self.since, self.due, self.parked) = (since, due, parked)
+    }
+
+    fileprivate func with(due: Int64?, parked: String?) -> WorkItem {
+        WorkItem(id: id, entity: entity, order: order, since: since, due: due, parked: parked)
+    }
+
+    package static func == (left: WorkItem, right: WorkItem) -> Bool {
+        (left.id, left.entity, left.order, left.since, left.due, left.parked)
+            == (right.id, right.entity, right.order, right.since, right.due, right.parked)
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(id) }
 }
 
 extension WorkItem {
     /// The item as a checkpoint stores it. Written directly, which is several times faster than `Codable`.
     package var json: [UInt8] { Array(Self.json(of: [self]).bytes.dropFirst().dropLast()) }
 
-    package init(json: [UInt8]) throws(MalformedBytes) {
-        do throws(JSONError) { self = try JSON.read(json) { try WorkItem(reading: $0) } } catch {
+    package convenience init(json: [UInt8]) throws(MalformedBytes) {
+        let item: WorkItem
+        do throws(JSONError) { item = try JSON.read(json) { try WorkItem(reading: $0) } } catch {
             throw MalformedBytes("a message, timer or effect cannot be read: \(error)")
         }
+        self.init(
+            id: item.id, entity: item.entity, order: item.order, since: item.since, due: item.due, parked: item.parked)
     }
 
     static func json(of items: [WorkItem]) -> JSONText {
@@ -44,10 +65,12 @@ extension WorkItem {
     }
 
     static func list(from json: JSONText) throws(JSONError) -> [WorkItem] {
-        try JSON.read(json.bytes) { try $0.elements().map(WorkItem.init(reading:)) }
+        var items: [WorkItem] = []
+        try JSON.read(json.bytes) { json in try json.forEachElement { items.append(try WorkItem(reading: $0)) } }
+        return items
     }
 
-    private init(reading json: JSONReader) throws {
+    private convenience init(reading json: JSONReader) throws {
         self.init(
             id: try json.member("id").uint64(), entity: try json.member("entity").string(),
             order: try Action(json: json.member("order")), since: try json.member("since").int64(),
@@ -110,18 +133,20 @@ struct TimerKey: Hashable, Comparable, Sendable {
 /// entity id, so that a receiver that does not answer delays few others.
 struct MessageChannel: Hashable, Sendable {
     var kind: String
-    var slot: UInt64
+    var slot: Int
 
-    static let slots: UInt64 = 8
+    static let slots = 8
 
     init(of message: EntityMessage) {
         kind = message.kind
-        slot = Checksum.xxh64(Array(message.id.utf8)) % Self.slots
+        var id = message.id
+        slot = Int(id.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0) } % UInt64(Self.slots))
     }
 
     /// The client id that the receiving shard uses for the lane.
     func client(of shard: ShardID) -> UInt64 {
-        Checksum.xxh64(Array("\(shard) \(kind) \(slot)".utf8), seed: 0x6C61_6E65)
+        var name = "\(shard) \(kind) \(slot)"
+        return name.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0x6C61_6E65) }
     }
 }
 
@@ -148,8 +173,6 @@ struct WorkTable: Sendable {
     private var byEntity = SortedMap<EntityKey, Void>()
     /// The key of the hashes in `byEntity`: that of the shard's erasures, which know only the hash.
     private var pepper: UniqueID
-    /// Open messages by lane, in the order of their numbers.
-    private var channels: [MessageChannel: Deque<UInt64>] = [:]
     /// The journal has a row for each item below this number. 0 while checkpoints keep the items in their meta value.
     private var storedBelow: UInt64 = 0
     /// The rows that are out of date.
@@ -160,6 +183,8 @@ struct WorkTable: Sendable {
         /// Items that proceed by themselves.
         var waiting = SortedMap<TimedItem, Void>()
         var parked = 0
+        /// Open messages by the slot of their `MessageChannel`, in the order of their numbers.
+        var lanes = [Deque<UInt64>](repeating: [], count: MessageChannel.slots)
 
         var count: Int { waiting.count + parked }
     }
@@ -249,7 +274,10 @@ struct WorkTable: Sendable {
             .prefix { $0.key.hash == hash && $0.key.flow <= flows.upperBound }.compactMap { self[$0.key.id] }
     }
 
-    private func hash(of entity: String) -> UInt64 { Erasure.hash(Array(entity.utf8), pepper) }
+    private func hash(of entity: String) -> UInt64 {
+        var entity = entity
+        return entity.withUTF8 { [pepper] in Erasure.hash(UnsafeRawBufferPointer($0), pepper) }
+    }
 
     private func entityKey(of item: WorkItem) -> EntityKey {
         EntityKey(
@@ -267,7 +295,7 @@ struct WorkTable: Sendable {
 
     /// Every message of the lane below this number is completed, so the receiver may forget its answers.
     func acknowledgedBelow(_ channel: MessageChannel, for number: UInt64) -> UInt64 {
-        channels[channel]?.first ?? number
+        self[WorkQueue(type: .message, target: channel.kind)]?.lanes[channel.slot].first ?? number
     }
 
     // MARK: Following the log
@@ -300,15 +328,14 @@ struct WorkTable: Sendable {
                     }
                 }
             case .park(let parked):
-                guard var item = self[parked.work] else { continue }
+                guard let item = self[parked.work] else { continue }
                 ended(item)
-                item.parked = parked.reason
-                set(item)
+                set(item.with(due: item.due, parked: parked.reason))
             case .retry(let number):
-                guard var item = self[number], item.parked != nil else { continue }
-                item.parked = nil
-                set(item)
-                changed(item)
+                guard let item = self[number], item.parked != nil else { continue }
+                let again = item.with(due: item.due, parked: nil)
+                set(again)
+                changed(again)
             case .drop(let number):
                 guard let item = self[number] else { continue }
                 remove(item)
@@ -349,9 +376,7 @@ struct WorkTable: Sendable {
         let late = now.milliseconds.subtractingReportingOverflow(due)
         let missed = late.overflow ? 0 : max(0, late.partialValue) / every
         let (span, isOverflow) = (missed &+ 1).multipliedReportingOverflow(by: every)
-        var again = item
-        again.due = isOverflow ? .max : Self.sum(due, span)
-        return again
+        return item.with(due: isOverflow ? .max : Self.sum(due, span), parked: item.parked)
     }
 
     private mutating func add(_ order: Action, of entity: [UInt8], at now: WallTime, due: Int64? = nil) -> WorkItem {
@@ -363,24 +388,27 @@ struct WorkTable: Sendable {
     }
 
     private mutating func insert(_ item: WorkItem) {
-        mark(item, isOpen: true)
+        let queue = mark(item, isOpen: true)
         byEntity[entityKey(of: item)] = ()
         switch item.order {
-        case .tell(let message): channels[MessageChannel(of: message), default: []].append(item.id)
+        case .tell(let message): queues[queue].lanes[MessageChannel(of: message).slot].append(item.id)
         case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = item.id
         default: break
         }
     }
 
     private mutating func remove(_ item: WorkItem) {
-        mark(item, isOpen: false)
+        let queue = mark(item, isOpen: false)
         byEntity[entityKey(of: item)] = nil
         switch item.order {
         case .tell(let message):
-            let channel = MessageChannel(of: message)
+            let slot = MessageChannel(of: message).slot
             // It is nearly always the first.
-            if let place = channels[channel]?.firstIndex(of: item.id) { channels[channel]!.remove(at: place) }
-            if channels[channel]?.isEmpty == true { channels[channel] = nil }
+            if queues[queue].lanes[slot].first == item.id {
+                queues[queue].lanes[slot].removeFirst()
+            } else if let place = queues[queue].lanes[slot].firstIndex(of: item.id) {
+                queues[queue].lanes[slot].remove(at: place)
+            }
         case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = nil
         default: break
         }
@@ -393,7 +421,9 @@ struct WorkTable: Sendable {
     }
 
     /// Adds an item to its table and its queue, or removes it from them.
-    private mutating func mark(_ item: WorkItem, isOpen: Bool) {
+    /// - Returns: the queue's position.
+    @discardableResult
+    private mutating func mark(_ item: WorkItem, isOpen: Bool) -> Int {
         if item.id < storedBelow { outdated.insert(item.id) }
         let (queue, value) = (item.order.queue, isOpen ? item : nil)
         if queue.type == .timer, item.parked == nil { timers[item.id] = value } else { outbox[item.id] = value }
@@ -404,6 +434,7 @@ struct WorkTable: Sendable {
         } else {
             queues[position].parked += isOpen ? 1 : -1
         }
+        return position
     }
 
     private mutating func removeTimer(_ name: String, of entity: [UInt8]) -> WorkItem? {
