@@ -61,6 +61,7 @@ public final class Engine {
     var problemList = ProblemList()
     var consumers = ConsumerPositions()
     var migrationBudget = MigrationBudget()
+    var memoryBudget = MemoryBudget()
     private(set) var isStopping = false
 
     @exclusivity(unchecked) var tally = EngineCounters()
@@ -267,6 +268,7 @@ extension Engine {
             advanceRebuilds(of: replica)
         }
         compareStates()
+        divideMemory()
         migrateStates()
         beginCheckpoints()
         trim()

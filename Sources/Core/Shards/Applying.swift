@@ -58,7 +58,6 @@ extension ShardMachine {
             entities.markChanged(position)
             entities.slots[position].base = .value(value, revision: record.proposal.revision)
             entities.slots[position].revision = record.proposal.revision
-            entities.slots[position].bytes += record.payload.count
         }
         if entities.slots[position].proposals == 0 {
             entities.slots[position].newest = nil
@@ -148,7 +147,7 @@ extension ShardMachine {
         let base: EntitySlot.Base =
             revision == graveyard.origin(of: entity) && !deferred.contains(entity)
             ? blank(at: revision) : .notLoaded(revision: revision)
-        return entities.add(EntitySlot(id: entity, base: base, bytes: entity.count))
+        return entities.add(EntitySlot(id: entity, base: base))
     }
 
     /// Applies an erased entry: a request was answered, and some work numbers were used.

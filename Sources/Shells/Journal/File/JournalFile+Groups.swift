@@ -244,10 +244,7 @@ extension JournalFile {
     }
 
     private func write(_ state: ShardCheckpoint, of replica: Int64) throws(JournalError) {
-        // In the table's order, so that SQLite finds and writes each page once.
-        for row in state.entities.sorted(by: { isOrdered($0.entity, $1.entity) }) {
-            try StateRows.write(row, replica, with: statements.replaceEntity)
-        }
+        try StateRows.write(state.entities, replica, with: statements.replaceEntity)
         KillPoint.pass(.checkpoint)
         for client in state.sessionsRemoved {
             statements.deleteSession.bind(1, replica)
@@ -270,9 +267,4 @@ extension JournalFile {
         }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
     }
-}
-
-/// The order of SQLite's BINARY collation: byte by byte.
-private func isOrdered(_ left: [UInt8], _ right: [UInt8]) -> Bool {
-    left.withUnsafeBytes { left in right.withUnsafeBytes { left.lexicographicallyPrecedes($0) } }
 }
