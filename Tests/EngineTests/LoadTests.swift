@@ -18,6 +18,26 @@ import Testing
 
     private func isDone(_ response: Response?) -> Bool { if case .committed? = response { true } else { false } }
 
+    @Test func `a node keeps its entities within its memory budget`() throws {
+        var settings = EngineSettings()
+        settings.entityMemoryBytes = 10_000
+        settings.checkpointInterval = .milliseconds(100)
+        let node = try LoneNode(settings: settings)
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        for number in 0..<100 { _ = node.ask(increment("e\(number)", key: "k")) }
+        #expect(replica.shard!.entityMemoryBytes > 20_000)
+        try node.pass(.seconds(3)) { replica.shard!.entityMemoryBytes <= 10_000 }
+        #expect(replica.shard!.entityMemoryBytes > 9_000)
+    }
+
+    @Test func `large shards share the memory that small ones leave`() {
+        #expect(MemoryBudget.limits(used: [0, 0], total: 3_200) == [1_600, 1_600])
+        #expect(MemoryBudget.limits(used: [3_000, 0, 150, 900], total: 3_200) == [1_400, 100, 300, 1_400])
+        #expect(MemoryBudget.limits(used: [5], total: .max) == [.max])
+        #expect(MemoryBudget.limits(used: [5], total: .min) == [0])
+        #expect(MemoryBudget.limits(used: [], total: 1).isEmpty)
+    }
+
     /// There is room for one entity and one key. The two commands would evict each other's data forever if each only
     /// loaded what it lacks.
     @Test func `requests that push each other's entities and keys out are answered`() throws {

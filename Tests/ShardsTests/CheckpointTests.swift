@@ -223,17 +223,63 @@ struct CheckpointTests {
         #expect(leader.replica.machine.entities.count == 2)
     }
 
-    @Test("an entity of many events is measured again instead of crowding out the others")
+    @Test("an entity counts by its state, however many events it had")
     func estimate() throws {
         var leader = try Leader()
-        for name in ["a", "b"] { _ = try leader.run(.increment(name, by: 1)) }
+        _ = try leader.run(.increment("busy", by: 1))
+        try leader.replica.checkpoint()
+        let bytes = leader.replica.machine.entityMemoryBytes
         while leader.replica.machine.dirtyBytes < 70_000 { _ = try leader.run(.increment("busy", by: 1)) }
         try leader.replica.checkpoint()
-        #expect(leader.replica.machine.entities.position(of: Array("busy".utf8)) == nil)
-        #expect(leader.replica.machine.entities.count == 2)
-        let balance = try #require(try leader.replica.ask("busy").json)
-        #expect(leader.replica.machine.entities.count == 3)
-        #expect(try leader.run(.increment("busy", by: 1))?.outcome.text == "\((Int(balance) ?? 0) + 1)")
+        #expect(leader.replica.machine.entities.count == 1)
+        #expect(leader.replica.machine.entityMemoryBytes == bytes)
+    }
+
+    @Test("a lower limit of memory evicts what is unchanged, and frees its slots")
+    func memoryLimit() throws {
+        var leader = try Leader()
+        for number in 100..<200 { _ = try leader.run(.increment("e\(number)", by: Int64(number))) }
+        let limit = leader.replica.machine.entityMemoryBytes / 10
+        leader.replica.machine.limitEntityMemory(to: limit)
+        #expect(leader.replica.machine.entities.count == 100)
+        try leader.replica.checkpoint()
+        #expect(leader.replica.machine.entityMemoryBytes == limit)
+        leader.replica.machine.limitEntityMemory(to: limit)
+        #expect(leader.replica.machine.entities.slots.count == 10)
+        for number in (100..<200).reversed() { #expect(try leader.replica.ask("e\(number)").json == "\(number)") }
+        #expect(leader.replica.machine.entityMemoryBytes == limit)
+    }
+
+    @Test("a shard asks the journal about new entities only after an eviction or a restart", arguments: [false, true])
+    func newEntities(isRestarted: Bool) throws {
+        var leader = try Leader()
+        for name in ["a", "b"] { _ = try leader.run(.increment(name, by: 1)) }
+        try leader.replica.checkpoint()
+        #expect(leader.replica.machine.loadBeforeRead(of: Array("c".utf8), on: .newest) == nil)
+        guard case .propose = leader.replica.machine.submit(.increment("c", by: 1), wall: .zero) else {
+            throw Unexpected("it does not decide at once")
+        }
+        if isRestarted { try leader.replica.restart() } else { leader.replica.machine.limitEntityMemory(to: 0) }
+        #expect(leader.replica.machine.loadBeforeRead(of: Array("d".utf8), on: .newest) != nil)
+        #expect(try leader.run(.increment("a", by: 1))?.outcome.text == "2")
+    }
+
+    @Test("the table finds the same slots as a dictionary", arguments: [5, 700])
+    func positions(ids: UInt64) {
+        var random = RandomGenerator(seed: ids)
+        var table = EntityTable(settings: ShardSettings(), isComplete: true)
+        var model: [[UInt8]: Int] = [:]
+        for _ in 0..<10_000 {
+            let id = Array("\(random.next() % ids)".utf8)
+            #expect(table.position(of: id) == model[id])
+            if let position = model.removeValue(forKey: id) {
+                table.settle(position)
+                _ = table.forget(position)
+            } else {
+                model[id] = table.add(EntitySlot(id: id, base: .notLoaded(revision: 0)))
+            }
+        }
+        #expect(table.memoryBytes == model.values.reduce(0) { $0 + table.slots[$1].size.memory })
     }
 
     @Test("lost leadership lets go of entities that only proposals held")

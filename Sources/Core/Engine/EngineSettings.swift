@@ -14,6 +14,9 @@ public struct EngineSettings: Sendable {
     public var preferredZone: String?
     /// Bytes a second that this node reads from its journal for new replicas. Must exceed what a shard writes.
     public var copyBytesPerSecondMax = 64 << 20
+    /// The memory for the entities of all shards. Beyond it, unchanged ones leave memory until they are needed again.
+    /// If nil, a node takes an eighth of its machine's or container's memory, and at most 1 GiB.
+    public var entityMemoryBytes: Int?
     /// The versions of Holdfast's own formats that this node supports. A cluster that it founds starts with the newest.
     public var formats: ClosedRange<UInt32> = FormatVersion.oldest...FormatVersion.newest
     /// The interval of `tick`.
@@ -67,7 +70,8 @@ public struct EngineSettings: Sendable {
     /// A shard writes a checkpoint after this many entries.
     public var checkpointEntries = 16_384
     /// A shard writes a checkpoint after this many changed entities. Other groups wait while their rows are written.
-    public var checkpointEntities = 4_096
+    /// The more they are, the more of them share a page of the journal.
+    public var checkpointEntities = 16_384
     /// A shard writes a checkpoint after this many bytes of changed state.
     public var checkpointBytes = 8 << 20
     /// A shard writes a checkpoint this long after its first change.
@@ -101,6 +105,9 @@ public struct EngineSettings: Sendable {
     package var broken: BrokenRules = []
 
     public init() {}
+
+    /// Bounded, as the node pauses for each forked trial while the system copies its page tables.
+    package static func defaultEntityMemoryBytes(of available: Int) -> Int { min(available / 8, 1 << 30) }
 
     /// Breaks rules of the core, for tests that check that it is noticed.
     package mutating func breakRules(_ rules: BrokenRules) {

@@ -26,7 +26,7 @@ extension ShardMachine {
     public func loadBeforeRead(of entity: [UInt8], on view: StateView) -> LoadRequest? {
         guard !rebuildsWanted.contains(entity) else { return nil }
         guard let position = entities.position(of: entity) else {
-            return writtenCheckpoint == .zero || !Limits.entityIDBytes.contains(entity.count)
+            return hasAllEntities || !Limits.entityIDBytes.contains(entity.count)
                 ? nil : load(of: entity)
         }
         guard case .notLoaded = entities.slots[position].availability(on: view) else { return nil }
@@ -69,7 +69,7 @@ extension ShardMachine {
             guard let position = entities.position(of: entity) else {
                 try EntityID.validate(entity)
                 // A read creates no slot for an entity that does not exist.
-                guard writtenCheckpoint == .zero else { return .needs(load(of: entity)) }
+                guard hasAllEntities else { return .needs(load(of: entity)) }
                 return .answer(
                     ReadAnswer(json: try answer(runtime.initial), revision: graveyard.origin(of: entity)),
                     after: applied)
@@ -105,10 +105,11 @@ extension ShardMachine {
         return rows
     }
 
+    @inline(__always)
     func row(of position: Int, _ content: EntityRow.Content) -> EntityRow {
-        let slot = entities.slots[position]
-        return EntityRow(
-            entity: slot.id, content: content, version: clock.age == nil || slot.isUnversioned ? nil : stateMark)
+        EntityRow(
+            entity: entities.slots[position].id, content: content,
+            version: clock.age == nil || entities.slots[position].isUnversioned ? nil : stateMark)
     }
 
     /// Up to `limit` loads of states that `changedEntities` lacks.

@@ -92,7 +92,7 @@ public struct ShardMachine: Sendable {
         appliedTerm = restored.term
         appliedChecksum = restored.checksum
         writtenCheckpoint = restored.index
-        entities = EntityTable(settings: settings)
+        entities = EntityTable(settings: settings, isComplete: restored.index == .zero)
         sessions = SessionTable(
             settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.channelEpoch },
             forgottenOpened: restored.forgottenOpened)
@@ -123,6 +123,15 @@ public struct ShardMachine: Sendable {
     public var proposed: Int { proposals.queue.count }
     /// Entities that the next checkpoint will write.
     public var dirtyEntities: Int { entities.changed.count }
+    /// The estimated memory of its entities.
+    package var entityMemoryBytes: Int { entities.memoryBytes }
+
+    /// From now on evicts unchanged entities while `entityMemoryBytes` is above the limit.
+    package mutating func limitEntityMemory(to bytes: Int) { entities.limit(memoryBytes: bytes) }
+
+    /// Whether an entity that is not in memory has no state in the journal either.
+    @inline(__always)
+    var hasAllEntities: Bool { entities.isComplete || writtenCheckpoint == .zero }
 
     /// Drops everything proposed and not committed. Its callers get *outcome unknown*, as it may commit under another
     /// leader.
@@ -152,29 +161,28 @@ public struct ShardMachine: Sendable {
     }
 
     /// An entity's content for a checkpoint or list; nil if its state must be loaded first.
+    @inline(__always)
     func content(of position: Int) -> EntityRow.Content? {
-        let slot = entities.slots[position]
-        if slot.isErased { return .nothing }
+        if entities.slots[position].isErased { return .nothing }
         // This program cannot build the state. Another one will rebuild it from events.
         if runtime.isAbsent {
             return .stored(
                 StoredState(
-                    revision: slot.revision, state: StoredState.lost, version: clock.age == nil ? nil : runtime.version)
+                    revision: entities.slots[position].revision, state: StoredState.lost, version: clock.age == nil ? nil : runtime.version)
             )
         }
-        return slot.checkpointContent
+        return entities.slots[position].checkpointContent
     }
 
     /// A slot for an entity that is not in memory, if it cannot exist anywhere; nil if the journal must be asked.
     mutating func newSlot(of entity: [UInt8]) -> Int? {
-        // Without a written checkpoint, everything is in memory.
-        guard writtenCheckpoint == .zero else { return nil }
+        guard hasAllEntities else { return nil }
         return entities.add(firstSlot(of: entity, .value(runtime.initial, revision: graveyard.origin(of: entity))))
     }
 
     /// A slot that knows whether the entity was erased; without new events, no checkpoint includes it.
     func firstSlot(of entity: [UInt8], _ base: EntitySlot.Base) -> EntitySlot {
-        var slot = EntitySlot(id: entity, base: base, bytes: entity.count)
+        var slot = EntitySlot(id: entity, base: base)
         let origin = graveyard.origin(of: entity)
         if origin > 0 { slot.erasedAt = origin }
         return slot

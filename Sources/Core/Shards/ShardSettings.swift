@@ -14,10 +14,11 @@ public struct ShardSettings: Hashable, Sendable {
     public var timersMax = 1_000_000
     /// Results of key lookups kept in memory.
     public var cachedKeysMax = 4_096
-    /// Unchanged entities kept in memory.
-    public var cleanEntitiesMax = 1_024
-    /// Their approximate bytes.
-    public var cleanBytesMax = 8 << 20
+    /// Unchanged entities kept in memory, within the node's `entityMemoryBytes`. The default bounds the time of an
+    /// erasure, which looks at each.
+    public var cleanEntitiesMax = 1 << 20
+    /// The approximate bytes of their ids and JSON.
+    public var cleanBytesMax = 1 << 30
 
     /// What a shard remembers of requests. Constants of the format, since replicas with other numbers would forget
     /// differently; only tests have others, for whole clusters.

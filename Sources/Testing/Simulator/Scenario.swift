@@ -115,6 +115,8 @@ struct Scenario {
         settings.checkpointEntries = generator.pick([5, 20, 100, 100_000])
         settings.checkpointInterval = .seconds(3)
         settings.shard.cleanEntitiesMax = generator.pick([1, 2, 1_024])
+        // Room for a few entities in each shard.
+        if settings.checkpointEntries == 20 { settings.entityMemoryBytes = 2_048 }
         settings.shard.cachedKeysMax = generator.pick([1, 4_096])
         settings.shard.memory.sessionsMax = generator.pick([1, 2, 3, 10_000])
         settings.shard.memory.keysPerBucket = generator.pick([2, 4_096])

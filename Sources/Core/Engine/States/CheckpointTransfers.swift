@@ -10,6 +10,8 @@ struct CheckpointTransfers {
     fileprivate var staging: CheckpointStaging?
     /// One that was installed and is not yet durable: until then the journal has the state of another log.
     fileprivate(set) var installing: LogIndex?
+
+    var isSending: Bool { !sendings.isEmpty }
 }
 
 /// A checkpoint in place of trimmed entries: read from the leader's journal, sent on the bulk stream so that heartbeats
@@ -27,6 +29,7 @@ extension Engine {
             return replica.raft.snapshotFailed(to: peer)
         }
         notice("sends its checkpoint", group: group, node: peer)
+        keepActive(replica)
         replica.transfers.sendings[peer] = CheckpointSending(
             point: found.point, bytes: found.bytes, digest: found.digest, lastProgress: now)
         sendPieces(of: replica, to: peer)
@@ -81,7 +84,7 @@ extension Engine {
     /// Sends what waited for `CopyBudget`. Gives up if pieces were lost with a connection, or this node leads no more:
     /// the group asks again if it must.
     func advanceSendings() {
-        for replica in replicas where !replica.transfers.sendings.isEmpty {
+        for replica in activeReplicas where replica.transfers.isSending {
             for peer in replica.transfers.sendings.keys.sorted() {
                 let isStale = now - replica.transfers.sendings[peer]!.lastProgress > settings.checkpointPatience
                 if isStale || replica.raft.role != .leader { abandonSending(of: replica, to: peer) }

@@ -34,12 +34,21 @@ struct Checkpoints {
     }
 }
 
+extension Replica {
+    /// Whether work on its states needs every tick.
+    var isBusyWithStates: Bool {
+        checkpoints.stage != .idle || migration.isUnderWay || transfers.isSending
+    }
+}
+
 /// Checkpoints, so that a restart need not replay the log from its beginning.
 extension Engine {
     /// One group at a time, as a checkpoint is bulk work.
     func beginCheckpoints() {
-        guard !replicas.contains(where: { $0.checkpoints.stage != .idle }) else { return }
-        for replica in replicas where replica.transfers.installing == nil && isCheckpointDue(replica) {
+        let waiting = activeReplicas.filter { $0.transfers.installing == nil && isCheckpointDue($0) }
+        for replica in waiting { keepActive(replica) }
+        guard !activeReplicas.contains(where: { $0.checkpoints.stage != .idle }) else { return }
+        for replica in waiting {
             replica.checkpoints.dirtySince = nil
             replica.checkpoints.hasMissedComparison = false
             replica.checkpoints.hasLast = isStopping
@@ -184,7 +193,7 @@ extension Engine {
 
     func trim() {
         guard settings.retainedEntries != nil else { return }
-        for replica in replicas { trim(replica) }
+        for replica in consumers.through == nil ? activeReplicas : replicas { trim(replica) }
         // Valid for one tick, as there may be new consumers.
         consumers.through = nil
     }

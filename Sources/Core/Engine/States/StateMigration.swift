@@ -41,18 +41,17 @@ private struct Pass {
 extension Engine {
     /// Enough to find the events of many entities in one pass through the log, and few enough not to delay callers.
     private static let migrationsAtOnce = 64
-    /// Events that are replayed between two ticks while callers wait. This costs at most a fifth of the throughput.
-    private static let replayedEventsPerTick = 500
+    /// Events that are replayed between two ticks while callers wait. Commands lose the processor time that they take.
+    private static let replayedEventsPerTick = 2_000
 
     func migrateStates() {
         guard !isStopping, !disk.isImpaired else { return }
         // What exceeded the last allowance is deducted from this one.
         migrationBudget.events =
             admission.count > 0 ? min(migrationBudget.events, 0) + Self.replayedEventsPerTick : .max
-        guard let replica = replicas.first(where: { $0.migration.isUnderWay }) ?? replicas.first(where: isMigrationDue)
-        else {
-            return
-        }
+        let waiting = activeReplicas.filter(isMigrationDue)
+        for replica in waiting { keepActive(replica) }
+        guard let replica = activeReplicas.first(where: \.migration.isUnderWay) ?? waiting.first else { return }
         guard isMigrationDue(replica) else { return replica.migration.pass = nil }
         if replica.migration.pass == nil { replica.migration.pass = Pass() }
         // A load that was tried in a copy, or that failed, may never be answered, so ask again.

@@ -35,6 +35,7 @@ extension ShardMachine {
         if settings.broken.contains(.forgetKeysAtCheckpoint) { result.keys = [] }
         var missing = 0
         var captured: [CheckpointUnderWay.Captured] = []
+        captured.reserveCapacity(dirtyEntities)
         for position in entities.takeChanged() {
             let content = content(of: position)
             if content == nil { missing += 1 }
@@ -42,7 +43,7 @@ extension ShardMachine {
             captured.append(
                 CheckpointUnderWay.Captured(
                     position: position, content: content, unapplied: entities.slots[position].unapplied.count))
-            if content != nil { letGo(position) }
+            if content != nil, runtime.isAbsent || hasRebuilds { letGo(position) }
         }
         dirtyEntries = 0
         dirtyBytes = 0

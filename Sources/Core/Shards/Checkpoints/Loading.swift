@@ -132,8 +132,7 @@ extension ShardMachine {
     func gap(in entity: [UInt8], at revision: UInt64) -> EntitySlot {
         let lost = StoredState(revision: revision, state: StoredState.lost, version: runtime.version)
         return EntitySlot(
-            id: entity, base: .unreadable(lost, reason: "it was erased, and this replica has not come so far yet"),
-            bytes: entity.count)
+            id: entity, base: .unreadable(lost, reason: "it was erased, and this replica has not come so far yet"))
     }
 
     /// This code cannot read a state that another version wrote. That is no loss while its events are there: ask for a
@@ -175,7 +174,7 @@ extension ShardMachine {
     private mutating func keepMigrated(_ position: Int) {
         entities.markChanged(position)
         dirtyEntries += 1
-        dirtyBytes += entities.slots[position].bytes
+        dirtyBytes += entities.slots[position].size.bytes
         hasMigratedStates = true
     }
 
@@ -214,7 +213,6 @@ extension ShardMachine {
         entities.slots[position].base = slot.base
         entities.slots[position].unapplied = slot.unapplied
         entities.slots[position].unappliedReason = slot.unappliedReason
-        entities.slots[position].bytes = slot.bytes
         entities.slots[position].isUnversioned = slot.isUnversioned
         entities.settle(position)
     }
@@ -248,7 +246,6 @@ extension ShardMachine {
             case (false, false): self.base(from: stored, isAllThereIs: request.isRebuild)
             }
         var slot = firstSlot(of: entity, base)
-        slot.bytes += stored.state.count
         if request.isRebuild, stored.state.isEmpty, let begun = partlyRebuilt[entity] {
             slot = begun
             if isFatal { slot.halt(version: stateMark, reason: Self.fatal) }
@@ -295,6 +292,8 @@ extension ShardMachine {
             if version < runtime.version, let value = try runtime.value(upgrading: stored.state, from: version) {
                 return .value(value, revision: stored.revision)
             }
+            // Nobody sees this reason, as a rebuild follows.
+            guard isAllThereIs else { return .unreadable(stored, reason: "it was made by another version of the code") }
             return .unreadable(
                 stored,
                 reason:

@@ -1,33 +1,34 @@
 import HoldfastPrimitives
 
-/// The entities that a shard keeps in memory: all that changed since the last written checkpoint, and a limited number
-/// of others.
+/// The entities that a shard keeps in memory: all that changed since the last written checkpoint, and as many others as
+/// its limits allow.
 struct EntityTable: Sendable {
     var slots: [EntitySlot] = []
     private var free: [Int] = []
-    private var positions: [ID: Int] = [:]
+    private var index = SlotIndex()
     /// Slots that can be evicted, least recently used first.
     private var evictable = RecencyList()
     private var evictableBytes = 0
     /// Indexes of slots that changed since the last checkpoint began, each once.
     private(set) var changed: [Int] = []
+    /// Whether it began with an empty shard and has evicted nothing.
+    private(set) var isComplete: Bool
+    /// The estimated memory of all slots. A changed one counts as it was before, until its checkpoint is written.
+    private(set) var memoryBytes = 0
+    private var memoryBytesMax = Int.max
     private let countMax: Int
     private let bytesMax: Int
 
-    /// Hashes all bytes at once, which is faster than an array's element by element.
-    private struct ID: Hashable {
-        var bytes: [UInt8]
-        func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
-    }
-
-    init(settings: ShardSettings) {
+    init(settings: ShardSettings, isComplete: Bool) {
         countMax = settings.cleanEntitiesMax
         bytesMax = settings.cleanBytesMax
+        self.isComplete = isComplete
     }
 
     var count: Int { slots.count - free.count }
 
-    func position(of entity: [UInt8]) -> Int? { positions[ID(bytes: entity)] }
+    @inline(__always)
+    func position(of entity: [UInt8]) -> Int? { index.position(of: entity, in: slots) }
 
     /// Adds a slot for an entity without one.
     mutating func add(_ slot: EntitySlot) -> Int {
@@ -39,24 +40,68 @@ struct EntityTable: Sendable {
             position = slots.count
             slots.append(slot)
         }
-        positions[ID(bytes: slot.id)] = position
+        index.insert(slot.id, at: position)
+        measure(position)
         return position
     }
 
     /// Call it after a slot was used or changed. Evicts others if there are too many.
+    @inline(__always)
     mutating func settle(_ position: Int) {
+        // `markChanged` has taken it off the list.
+        if !slots[position].isChanged { relist(position) }
+    }
+
+    private mutating func relist(_ position: Int) {
         precondition(!slots[position].id.isEmpty, "the slot \(position) was given up")
-        let wasEvictable = evictable.contains(position)
-        guard slots[position].isEvictable else {
-            if wasEvictable {
-                evictable.remove(position)
-                evictableBytes -= slots[position].bytes
-            }
-            return
-        }
-        if !wasEvictable { evictableBytes += slots[position].bytes }
+        unlist(position)
+        guard slots[position].isEvictable else { return }
+        measure(position)
+        evictableBytes += Int(slots[position].counted.bytes)
         evictable.use(position)
-        while evictable.count > 1, evictable.count > countMax || evictableBytes > bytesMax { evictOldest() }
+        evictExcess()
+    }
+
+    private mutating func unlist(_ position: Int) {
+        guard evictable.contains(position) else { return }
+        evictable.remove(position)
+        evictableBytes -= Int(slots[position].counted.bytes)
+    }
+
+    private mutating func measure(_ position: Int) {
+        let size = slots[position].size
+        let memory = UInt32(clamping: size.memory)
+        memoryBytes += Int(memory) - Int(slots[position].counted.memory)
+        slots[position].counted = (UInt32(clamping: size.bytes), memory)
+    }
+
+    /// Keeps the newest slot, which a request may be about to use.
+    private mutating func evictExcess() {
+        while evictable.count > 1,
+            evictable.count > countMax || evictableBytes > bytesMax || memoryBytes > memoryBytesMax
+        {
+            evict(evictable.oldest)
+        }
+    }
+
+    /// Sets the limit of `memoryBytes`. Evictable slots may get other positions.
+    mutating func limit(memoryBytes: Int) {
+        memoryBytesMax = memoryBytes
+        evictExcess()
+        if free.count > count, evictable.count == count, free.count * EntitySlot.overhead > memoryBytes { shrink() }
+    }
+
+    /// Frees the memory of unused slots. Nothing refers to the others, as all are evictable.
+    private mutating func shrink() {
+        let old = slots
+        var order = evictable
+        (slots, free, index, evictable) = ([], [], SlotIndex(), RecencyList())
+        while order.count > 0 {
+            index.insert(old[order.oldest].id, at: slots.count)
+            evictable.use(slots.count)
+            slots.append(old[order.oldest])
+            order.remove(order.oldest)
+        }
     }
 
     /// Evicts a slot if the journal has all of it.
@@ -66,26 +111,21 @@ struct EntityTable: Sendable {
         return true
     }
 
-    private mutating func evictOldest() { evict(evictable.oldest) }
-
     /// A checkpoint with all of the slot's state has been written.
     mutating func settleAfterCheckpoint(_ position: Int) {
         slots[position].checkpointPosition = -1
-        settle(position)
-        // The size is an estimate that grows with each event. Once it is large, evict the slot, so that the next load
-        // measures it.
-        if slots[position].bytes > Self.estimateMax, evictable.contains(position) { evict(position) }
+        // A busy entity never becomes evictable, and may grow all the same.
+        if slots[position].isEvictable { relist(position) } else { measure(position) }
     }
 
-    private static let estimateMax = 64 << 10
-
     private mutating func evict(_ position: Int) {
-        evictable.remove(position)
-        evictableBytes -= slots[position].bytes
-        positions[ID(bytes: slots[position].id)] = nil
+        unlist(position)
+        memoryBytes -= Int(slots[position].counted.memory)
+        index.remove(slots[position].id, at: position)
         // Frees the state now, not when the slot is reused.
-        slots[position] = EntitySlot(id: [], base: .notLoaded(revision: 0), bytes: 0)
+        slots[position] = EntitySlot(id: [], base: .notLoaded(revision: 0))
         free.append(position)
+        isComplete = false
     }
 
     /// The slot has committed changes that the checkpoint lacks.
@@ -93,7 +133,7 @@ struct EntityTable: Sendable {
         guard !slots[position].isChanged else { return }
         slots[position].isChanged = true
         changed.append(position)
-        settle(position)
+        unlist(position)
     }
 
     /// Returns the changed slots for a new checkpoint, and clears the list.
@@ -102,6 +142,69 @@ struct EntityTable: Sendable {
         changed.removeAll(keepingCapacity: true)
         for position in taken { slots[position].isChanged = false }
         return taken
+    }
+}
+
+/// The positions of slots by their ids: a hash table with linear probing.
+///
+/// Unlike a dictionary it stores the hashes, so it reads no id when it grows, and only the matching one in a look-up.
+private struct SlotIndex: Sendable {
+    private struct Cell {
+        var hash: UInt32 = 0
+        var position: Int32 = -1
+        var isUsed: Bool { position >= 0 }
+    }
+
+    /// Their number is a power of two, and at most three quarters are used.
+    private var cells = [Cell()]
+    private var count = 0
+    private var mask: Int { cells.count - 1 }
+
+    /// `Hasher` has a secret key, so callers cannot choose ids that collide.
+    private static func hash(_ id: [UInt8]) -> UInt32 {
+        var hasher = Hasher()
+        id.withUnsafeBytes { hasher.combine(bytes: $0) }
+        return UInt32(truncatingIfNeeded: hasher.finalize())
+    }
+
+    func position(of id: [UInt8], in slots: [EntitySlot]) -> Int? {
+        let hash = Self.hash(id)
+        let cell = cells[probe(from: hash) { !$0.isUsed || ($0.hash == hash && slots[Int($0.position)].id == id) }]
+        return cell.isUsed ? Int(cell.position) : nil
+    }
+
+    @inline(__always)
+    private func probe(from hash: UInt32, until isFound: (Cell) -> Bool) -> Int {
+        var place = Int(hash) & mask
+        while !isFound(cells[place]) { place = (place + 1) & mask }
+        return place
+    }
+
+    mutating func insert(_ id: [UInt8], at position: Int) {
+        count += 1
+        if 4 * count > 3 * cells.count {
+            let old = cells
+            cells = Array(repeating: Cell(), count: 2 * old.count)
+            for cell in old where cell.isUsed { put(cell) }
+        }
+        put(Cell(hash: Self.hash(id), position: Int32(position)))
+    }
+
+    private mutating func put(_ cell: Cell) { cells[probe(from: cell.hash) { !$0.isUsed }] = cell }
+
+    mutating func remove(_ id: [UInt8], at position: Int) {
+        count -= 1
+        var gap = probe(from: Self.hash(id)) { Int($0.position) == position }
+        var place = (gap + 1) & mask
+        while cells[place].isUsed {
+            // Moves a cell into the gap if a look-up would stop there before it.
+            if (place - Int(cells[place].hash)) & mask >= (place - gap) & mask {
+                cells[gap] = cells[place]
+                gap = place
+            }
+            place = (place + 1) & mask
+        }
+        cells[gap] = Cell()
     }
 }
 
@@ -122,24 +225,24 @@ struct EntitySlot: Sendable {
     /// Proposals not yet committed, and the index of the last.
     var proposals = 0
     var lastProposal = LogIndex.zero
-    /// Whether it changed since the last checkpoint began, and is in the table's list of changes.
-    var isChanged = false
     /// Its place in the checkpoint under way, or -1.
     var checkpointPosition = -1
-    /// Approximate bytes of its state.
-    var bytes: Int
+    /// Its `size`, as the table's sums include it.
+    fileprivate var counted: (bytes: UInt32, memory: UInt32) = (0, 0)
     /// The revision at which it was erased, while it has no newer events.
     var erasedAt: UInt64?
     var isErased: Bool { erasedAt == revision }
     /// Whether its state comes from one whose code version is unknown.
     var isUnversioned = false
+    /// Whether it changed since the last checkpoint began, and is in the table's list of changes.
+    var isChanged = false
 
     enum Base: Sendable {
         /// In the journal, at `revision` minus the events in `unapplied`.
         case notLoaded(revision: UInt64)
         case value(any EntityValue, revision: UInt64)
         /// This program cannot read the journal's state.
-        case unreadable(StoredState, reason: String)
+        indirect case unreadable(StoredState, reason: String)
 
         var revision: UInt64 {
             switch self {
@@ -149,12 +252,26 @@ struct EntitySlot: Sendable {
         }
     }
 
-    init(id: [UInt8], base: Base, bytes: Int) {
+    init(id: [UInt8], base: Base) {
         self.id = id
         self.base = base
         revision = base.revision
         newestRevision = base.revision
-        self.bytes = bytes
+    }
+
+    /// The slot, its places in the index and the list of evictable slots, and the allocation of its id.
+    fileprivate static var overhead: Int { MemoryLayout<Self>.stride + 16 + 24 + 48 }
+
+    /// The approximate bytes of its id and its state's JSON, and an estimate of all the memory that it takes.
+    var size: (bytes: Int, memory: Int) {
+        let own = unapplied.reduce(id.count) { $0 + $1.events.count }
+        let memory = Self.overhead + own + 64 * unapplied.count
+        switch base {
+        case .notLoaded: return (own, memory)
+        case .value(let value, _): return (own + value.bytes, memory + value.memoryBytes)
+        case .unreadable(let stored, let reason):
+            return (own + stored.state.count, memory + own + stored.state.count + reason.utf8.count)
+        }
     }
 
     /// Which requests the entity can answer now.
@@ -199,12 +316,11 @@ struct EntitySlot: Sendable {
     /// - Parameter count: the number of events, if known.
     /// - Throws: if the events are not a JSON array.
     mutating func append(_ run: EventRun, count: Int? = nil) throws(MalformedBytes) {
-        bytes += run.events.count
         if case .value(let value, let baseRevision) = base, unapplied.isEmpty {
             do throws(Unreadable) {
                 let (next, count) = try value.applying(run)
-                base = .value(next, revision: baseRevision + UInt64(count))
-                revision = base.revision
+                revision = baseRevision + UInt64(count)
+                base = .value(next, revision: revision)
                 return
             } catch {
                 // Quarantine: the events are kept unchanged.

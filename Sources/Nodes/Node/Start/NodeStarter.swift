@@ -340,8 +340,12 @@ struct NodeStarter: Sendable {
             limits: Watchdog.Limits(processor: configuration.executionTimeout), logger: configuration.logger)
         watchdog.start(recorder)
         let entropy = EntropyPool()
+        var settings = configuration.engine
+        if settings.entityMemoryBytes == nil {
+            settings.entityMemoryBytes = EngineSettings.defaultEntityMemoryBytes(of: MachineMemory.bytes())
+        }
         let engine = Engine(
-            recovery: recovery, cluster: cluster, node: node, runtimes: runtimes, settings: configuration.engine,
+            recovery: recovery, cluster: cluster, node: node, runtimes: runtimes, settings: settings,
             seed: UInt64.random(in: .min ... .max), entropy: { entropy.next() }, now: clock.now, wall: clock.wall,
             recorder: recorder, lastExecution: last)
         switch place {

@@ -125,6 +125,11 @@ extension Setting {
             sets: \.node.engine.checkpointEntries,
             "Write a shard's checkpoint after this many entries; a restart replays only later ones."),
         Setting(
+            "entity-memory-bytes", \.entityMemoryBytes, .number(1 << 20...1 << 40), "bytes",
+            usual: "1/8 of the memory, up to 1 GiB",
+            "The memory for entities; the node reads those that do not fit from disk when it needs them."
+        ) { $0.node.engine.entityMemoryBytes = $1 },
+        Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
             usual: Logger.Level.info.rawValue, "The lowest level that is logged."),
         Setting(

@@ -94,8 +94,8 @@ extension JournalReader {
             let index = segment.first + offset
             guard index > group.first, let replica = group.replica,
                 let entry = try log.entry(replica, index, at: segment.positions[offset]),
-                let before = try point(before: offset, of: segment.run, in: group),
-                entry.follows(before.checksum), entry.type == .record
+                let before = try checksum(before: offset, of: segment.run, in: group),
+                entry.follows(before), entry.type == .record
             else { continue }  // If the walk reads a damaged entry, it reports it.
             guard let record = try? EntryRecord(encoded: entry.payload), record.entity == scan.entity,
                 record.firstRevision > 0,
@@ -106,13 +106,19 @@ extension JournalReader {
         return nil
     }
 
-    /// The position before an entry of a run.
-    private func point(before offset: Int, of run: PositionIndex.Run, in group: StoredGroup)
-        throws(JournalError) -> LogPoint?
+    /// The checksum that an entry of a run continues; nil if the journal does not contain it.
+    private func checksum(before offset: Int, of run: PositionIndex.Run, in group: StoredGroup)
+        throws(JournalError) -> UInt64?
     {
         let index = run.first + offset
-        guard offset > 0, index > group.first else { return try point(before: index, in: group, group.replica!) }
-        return try log.entry(group.replica!, index.previous, at: run.positions[offset - 1]).map { LogPoint($0) }
+        guard offset > 0, index > group.first else {
+            return try point(before: index, in: group, group.replica!)?.checksum
+        }
+        let row = statements.checksum
+        row.bind(1, run.positions[offset - 1])
+        guard try row.step() else { return nil }
+        defer { row.reset() }
+        return row.integer(0) == group.replica && row.unsigned(1) == index.previous.rawValue ? row.unsigned(2) : nil
     }
 
     /// Collects the entities' events from these entries.
@@ -121,9 +127,8 @@ extension JournalReader {
     ) throws(JournalError) {
         let start = walk.from > run.first ? walk.from - run.first : 0
         guard start < run.positions.count else { return }
-        // There is usually one entity, and comparing its hash is faster than a dictionary look-up.
-        let only = walk.scans.count == 1 ? walk.scans[0].hash : nil
-        for offset in start..<run.positions.count where only == nil || run.hashes[offset] == only {
+        let (filter, hashes) = (walk.filter, run.hashes)
+        for offset in start..<hashes.count where filter[EventWalk.bucket(of: hashes[offset])] {
             for place in walk.places[run.hashes[offset]] ?? [] where !walk.scans[place].isDone {
                 walk.scans[place].isDone = try collect(offset, of: run, in: group, &walk.scans[place])
                 if walk.scans[place].isDone, walk.isDone { return }
@@ -141,9 +146,9 @@ extension JournalReader {
         if index < max(group.first, scan.from) || scan.events.last.map({ index <= $0.index }) ?? false { return false }
         guard index <= max(group.commit, scan.committed) else { return true }
         guard let entry = try log.entry(group.replica!, index, at: run.positions[offset]),
-            let before = try point(before: offset, of: run, in: group)
+            let before = try checksum(before: offset, of: run, in: group)
         else { return true }
-        guard entry.follows(before.checksum) else {
+        guard entry.follows(before) else {
             throw .wrongChecksum(path, index, of: group)
         }
         // An entry that is not a record holds no events.
@@ -154,7 +159,7 @@ extension JournalReader {
             if revision > scan.after {
                 scan.add(
                     StoredEvent(
-                        position: run.positions[offset], shard: group.name, index: index,
+                        position: run.positions[offset], shard: scan.events.last?.shard ?? group.name, index: index,
                         term: entry.term, entity: scan.entity, revision: revision, event: event,
                         version: record.details?.version ?? 1, request: record.request, caller: record.caller,
                         recordedAt: record.recordedAt))
@@ -276,11 +281,16 @@ private struct EventWalk {
     var scans: [EventScan]
     /// The places in `scans` by entity hash.
     let places: [UInt32: [Int]]
+    /// Whether `places` has a hash of a bucket. This rules most entries out much faster than the dictionary.
+    private(set) var filter = [Bool](repeating: false, count: 1 << 14)
+
+    static func bucket(of hash: UInt32) -> Int { Int(hash >> 18) }
 
     init(_ pages: [EventPage], from: LogIndex, committed: LogIndex, bytesMax: Int) {
         let scans = pages.map { EventScan($0, from: from, committed: committed, bytesMax: bytesMax) }
         self.scans = scans
         places = Dictionary(grouping: scans.indices) { scans[$0].hash }
+        for scan in scans { filter[Self.bucket(of: scan.hash)] = true }
     }
 
     var isDone: Bool { scans.allSatisfy(\.isDone) }

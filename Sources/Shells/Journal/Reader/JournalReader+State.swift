@@ -65,8 +65,13 @@ extension JournalReader {
         var rest = found[...]
         while let first = rest.first {
             let same = rest.prefix { $0.version == first.version }
-            let events = same.map(\.event).joined(separator: ",".utf8)
-            runs.append(EventRun(Array("[".utf8) + events + "]".utf8, of: first.version))
+            var events: [UInt8] = []
+            for stored in same {
+                events.append(UInt8(ascii: events.isEmpty ? "[" : ","))
+                events += stored.event
+            }
+            events.append(UInt8(ascii: "]"))
+            runs.append(EventRun(events, of: first.version))
             rest = rest.dropFirst(same.count)
         }
         return runs

@@ -190,6 +190,7 @@ struct ReaderStatements {
     let group: Statement
     let groups: Statement
     let tail: Statement
+    let checksum: Statement
     let entity: Statement
     let key: Statement
 
@@ -204,6 +205,7 @@ struct ReaderStatements {
         groups = try connection.prepare(GroupRow.select(version: version) + " ORDER BY group_id")
         tail = try connection.prepare(
             "SELECT replica, log_index, position, entity FROM journal WHERE position > ?1 ORDER BY position")
+        checksum = try connection.prepare("SELECT replica, log_index, checksum FROM journal WHERE position = ?1")
         entity = try connection.prepare(
             "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = ?1 AND entity = ?2")
         key = try connection.prepare(

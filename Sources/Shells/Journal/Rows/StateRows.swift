@@ -1,6 +1,14 @@
 import HoldfastPrimitives
 import HoldfastShards
 
+#if canImport(Darwin)
+    import Darwin
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Glibc
+#endif
+
 /// Rows of `entities`, `sessions`, `request_keys` and `work`: a replica's state as of its checkpoint. Each has a checksum.
 enum StateRows {
     static let replaceEntity = """
@@ -13,6 +21,25 @@ enum StateRows {
         let hasVersions =
             try connection.integer("SELECT count(*) FROM pragma_table_info('entities') WHERE name = 'version'") == 1
         return "entity, revision, state, unapplied, checksum, \(hasVersions ? "version" : "NULL")"
+    }
+
+    /// Writes in the table's order, so that SQLite finds and writes each page once.
+    static func write(_ rows: [EntityRow], _ replica: Int64, with statement: Statement) throws(JournalError) {
+        // Sorts ranges of one buffer, as the ids lie all over the heap.
+        var ids: [UInt8] = []
+        var order = rows.indices.map { place in
+            let start = ids.count
+            ids += rows[place].entity
+            return (place: place, start: start, count: ids.count - start)
+        }
+        ids.withUnsafeBytes { ids in
+            guard let ids = ids.baseAddress else { return }
+            order.sort {
+                let difference = memcmp(ids + $0.start, ids + $1.start, min($0.count, $1.count))
+                return difference == 0 ? $0.count < $1.count : difference < 0
+            }
+        }
+        for id in order { try write(rows[id.place], replica, with: statement) }
     }
 
     static func write(_ row: EntityRow, _ replica: Int64, with statement: Statement) throws(JournalError) {

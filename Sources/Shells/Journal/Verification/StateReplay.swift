@@ -27,14 +27,31 @@ final class StateReplay {
         }
     }
 
-    private let kinds: [String: KindRuntime]
-    private(set) var result = Result()
+    private let kinds: [String: Kind]
+    private var found = Result()
     private var shards: [Int64: ShardReplay] = [:]
+
+    var result: Result {
+        var result = found
+        for kind in shards.values.compactMap(\.kind) { result.reviews[kind.runtime.name] = kind.review }
+        return result
+    }
+
+    /// A class, so that an event costs neither a copy of the runtime nor a look-up of the review.
+    private final class Kind {
+        let runtime: KindRuntime
+        var review: KindReview
+
+        init(_ runtime: KindRuntime) {
+            self.runtime = runtime
+            review = KindReview(kind: runtime.name, version: runtime.version)
+        }
+    }
 
     /// The state of the replay of one shard's replica.
     private final class ShardReplay {
         let name: String
-        let kind: KindRuntime?
+        let kind: Kind?
         let first: LogIndex
         /// The log position that the states belong to.
         let base: LogIndex
@@ -46,7 +63,7 @@ final class StateReplay {
         var hasErasures = false
         var forms = ShardForms()
 
-        init(_ descriptor: GroupDescriptor, _ kind: KindRuntime?, first: LogIndex, base: LogIndex) {
+        init(_ descriptor: GroupDescriptor, _ kind: Kind?, first: LogIndex, base: LogIndex) {
             name = descriptor.shardName
             self.kind = kind
             self.first = first
@@ -75,10 +92,10 @@ final class StateReplay {
         var isCompared = false
 
         /// - Parameter first: the revision after the first known event.
-        init(_ entity: [UInt8], from first: UInt64, of kind: KindRuntime?) {
+        init(_ entity: [UInt8], from first: UInt64, of kind: Kind?) {
             self.entity = entity
             revision = first &- 1
-            if first == 1 { state = kind.map { EntityReplay($0) } }
+            if first == 1 { state = kind.map { EntityReplay($0.runtime) } }
         }
 
         /// Compares the bytes in one call, as this runs for every entry and iterators are slow.
@@ -90,25 +107,22 @@ final class StateReplay {
         /// Applies all events of a command or none, as a node does.
         /// - Returns: false if the kind cannot read them.
         func apply(_ run: EventRun) -> Bool {
-            let wasKnown = state != nil
-            if (try? state?.apply(all: run)) != nil, let state {
-                revision = state.revision
+            if (try? state?.apply(all: run)) != nil {
+                revision = state!.revision
                 return true
             }
+            let wasKnown = state != nil
             state = nil
             revision &+= UInt64(KindRuntime.count(ofEvents: run.events) ?? 0)
             return !wasKnown
         }
     }
 
-    init(_ kinds: [KindRuntime]) { self.kinds = Dictionary(kinds.map { ($0.name, $0) }) { $1 } }
+    init(_ kinds: [KindRuntime]) { self.kinds = Dictionary(kinds.map { ($0.name, Kind($0)) }) { $1 } }
 
     /// Adds a replica of a shard whose states belong to the position `base`.
     func add(_ replica: Int64, _ descriptor: GroupDescriptor, first: LogIndex, base: LogIndex) {
         shards[replica] = ShardReplay(descriptor, kinds[descriptor.kind], first: first, base: base)
-        if let kind = kinds[descriptor.kind], result.reviews[kind.name] == nil {
-            result.reviews[kind.name] = KindReview(kind: kind.name, version: kind.version)
-        }
     }
 
     func noteErased(_ replica: Int64) { shards[replica]?.hasErasures = true }
@@ -116,10 +130,10 @@ final class StateReplay {
     func note(_ forms: ShardForms, of replica: Int64) {
         guard let shard = shards[replica], let kind = shard.kind, let newest = forms.newest else { return }
         shard.forms = forms
-        result.reviews[kind.name]!.hasForm = true
-        result.reviews[kind.name]!.newest = max(result.reviews[kind.name]!.newest, newest.version)
-        if let other = forms.other(than: kind) {
-            result.reviews[kind.name]!.formChange = kind.form?.difference(from: other)
+        kind.review.hasForm = true
+        kind.review.newest = max(kind.review.newest, newest.version)
+        if let other = forms.other(than: kind.runtime) {
+            kind.review.formChange = kind.runtime.form?.difference(from: other)
         }
     }
 
@@ -137,7 +151,7 @@ final class StateReplay {
                 // The states do not include this command, but whether its events are readable is checked all the same.
                 guard command.index <= shard.base else {
                     if let kind = shard.kind {
-                        result.reviews[kind.name]!.newest = max(result.reviews[kind.name]!.newest, command.version)
+                        kind.review.newest = max(kind.review.newest, command.version)
                         noteUnreadable(
                             EventRun([UInt8](bytes[command.events]), of: command.version), of: [UInt8](entity),
                             from: command.firstRevision, kind)
@@ -174,14 +188,14 @@ final class StateReplay {
         let revision = replayed.revision
         let isRead = replayed.apply(run)
         guard let kind = shard.kind else { return }
-        if run.version > result.reviews[kind.name]!.newest { result.reviews[kind.name]!.newest = run.version }
+        if run.version > kind.review.newest { kind.review.newest = run.version }
         if !isRead { noteUnreadable(run, of: replayed.entity, from: revision &+ 1, kind) }
     }
 
-    private func noteUnreadable(_ run: EventRun, of entity: [UInt8], from first: UInt64, _ kind: KindRuntime) {
-        guard let unread = kind.unreadable(in: run) else { return }
+    private func noteUnreadable(_ run: EventRun, of entity: [UInt8], from first: UInt64, _ kind: Kind) {
+        guard let unread = kind.runtime.unreadable(in: run) else { return }
         let name = JSONText(checked: unread.event).onlyMember?.key ?? text(unread.event)
-        result.reviews[kind.name]!.note(
+        kind.review.note(
             unreadable: name, of: text(entity), at: first &+ UInt64(unread.offset), unread.reason)
     }
 
@@ -212,13 +226,13 @@ final class StateReplay {
     private func compare(_ row: EntityRow, with replayed: ReplayedEntity?, in shard: ShardReplay) {
         var stored = row.stored()
         let isOwn =
-            shard.kind.map { kind in stored.version.map { shard.forms.isOwn($0, kind) } ?? kind.isSteady } ?? false
+            shard.kind.map { kind in stored.version.map { shard.forms.isOwn($0, kind.runtime) } ?? kind.runtime.isSteady } ?? false
         stored.version = stored.version.map(shard.forms.version)
         let revision = stored.revision &+ UInt64(stored.unappliedCount)
-        if let kind = shard.kind { result.reviews[kind.name]!.entities += 1 }
+        if let kind = shard.kind { kind.review.entities += 1 }
         guard let replayed else {
-            if let kind = shard.kind, shard.first > LogIndex(1), !isOwn, kind.upgraded(stored) == nil {
-                result.reviews[kind.name]!.stranded += 1
+            if let kind = shard.kind, shard.first > LogIndex(1), !isOwn, kind.runtime.upgraded(stored) == nil {
+                kind.review.stranded += 1
             }
             if shard.first == LogIndex(1), !shard.isOpaque, !shard.hasErasures {
                 note(
@@ -237,51 +251,50 @@ final class StateReplay {
         }
         guard let kind = shard.kind, !stored.isQuarantined else { return }
         guard let state = replayed.state else {
-            if !isOwn, shard.first > LogIndex(1), kind.upgraded(stored) == nil {
-                result.reviews[kind.name]!.stranded += 1
+            if !isOwn, shard.first > LogIndex(1), kind.runtime.upgraded(stored) == nil {
+                kind.review.stranded += 1
             }
             return
         }
-        let isSame = state.isSame(as: stored.state, of: kind)
-        if isSame { result.replayed += 1 }
+        let isSame = state.isSame(as: stored.state, of: kind.runtime)
+        if isSame { found.replayed += 1 }
         if isOwn, isSame { return }
         let made = (try? state.state()) ?? []
-        let difference =
+        func difference() -> String {
             "\(text(row.entity)) at revision \(revision) is \(text(stored.state)), and its events make \(text(made))"
+        }
         review(stored, made, difference, isOwn: isOwn, of: kind)
         guard isOwn else { return }
-        let problem = "\(shard.name): the state of \(difference)"
-        if kind.isSteady { return note(problem) }
-        guard result.changedStates.count <= Verification.problemsMax else { return }
-        result.changedStates.append(problem + ". If the kind's code was changed: its version has to be raised")
+        let problem = "\(shard.name): the state of \(difference())"
+        if kind.runtime.isSteady { return note(problem) }
+        guard found.changedStates.count <= Verification.problemsMax else { return }
+        found.changedStates.append(problem + ". If the kind's code was changed: its version has to be raised")
     }
 
-    private func review(_ stored: StoredState, _ made: [UInt8], _ difference: String, isOwn: Bool, of kind: KindRuntime)
+    private func review(_ stored: StoredState, _ made: [UInt8], _ difference: () -> String, isOwn: Bool, of kind: Kind)
     {
-        var review = result.reviews[kind.name]!
-        defer { result.reviews[kind.name] = review }
         guard !isOwn else {
-            review.undeclared += 1
-            if review.undeclaredExample == nil { review.undeclaredExample = difference }
+            kind.review.undeclared += 1
+            if kind.review.undeclaredExample == nil { kind.review.undeclaredExample = difference() }
             return
         }
-        review.remade += 1
-        if stored.version ?? 0 < kind.version, let upgraded = kind.upgraded(stored), upgraded != made {
-            review.misled += 1
-            if review.misledExample == nil { review.misledExample = "\(difference); `upgrade` makes \(text(upgraded))" }
+        kind.review.remade += 1
+        if stored.version ?? 0 < kind.runtime.version, let upgraded = kind.runtime.upgraded(stored), upgraded != made {
+            kind.review.misled += 1
+            if kind.review.misledExample == nil { kind.review.misledExample = "\(difference()); `upgrade` makes \(text(upgraded))" }
         }
         // New members are expected in a new version.
         guard let old = try? JSONValue.parse(stored.state).object, let new = try? JSONValue.parse(made).object,
             old.members.contains(where: { member in new[member.key].map { $0 != member.value } ?? false })
         else { return }
-        review.differing += 1
-        if review.difference == nil { review.difference = difference }
+        kind.review.differing += 1
+        if kind.review.difference == nil { kind.review.difference = difference() }
     }
 
     // MARK: Messages
 
     private func note(_ problem: String) {
-        if result.problems.count <= Verification.problemsMax { result.problems.append(problem) }
+        if found.problems.count <= Verification.problemsMax { found.problems.append(problem) }
     }
 
     private func text(_ bytes: [UInt8]) -> String {
