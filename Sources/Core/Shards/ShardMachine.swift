@@ -65,6 +65,8 @@ public struct ShardMachine: Sendable {
     var scrubs: [Scrub] = []
     public var hasScrubs: Bool { !scrubs.isEmpty }
     var proposals = Proposals()
+    /// The last record that was applied; kept for its buffers.
+    var lastRecord: EntryRecord?
     /// The value of `keys.forgottenThrough` when this owner last proposed an entry to make room.
     var agedFor: LogIndex?
     /// Entities whose stored state this program cannot read, and that are being rebuilt from their events.
@@ -168,7 +170,8 @@ public struct ShardMachine: Sendable {
         if runtime.isAbsent {
             return .stored(
                 StoredState(
-                    revision: entities.slots[position].revision, state: StoredState.lost, version: clock.age == nil ? nil : runtime.version)
+                    revision: entities.slots[position].revision, state: StoredState.lost,
+                    version: clock.age == nil ? nil : runtime.version)
             )
         }
         return entities.slots[position].checkpointContent

@@ -226,7 +226,8 @@ final class StateReplay {
     private func compare(_ row: EntityRow, with replayed: ReplayedEntity?, in shard: ShardReplay) {
         var stored = row.stored()
         let isOwn =
-            shard.kind.map { kind in stored.version.map { shard.forms.isOwn($0, kind.runtime) } ?? kind.runtime.isSteady } ?? false
+            shard.kind.map { kind in stored.version.map { shard.forms.isOwn($0, kind.runtime) } ?? kind.runtime.isSteady
+            } ?? false
         stored.version = stored.version.map(shard.forms.version)
         let revision = stored.revision &+ UInt64(stored.unappliedCount)
         if let kind = shard.kind { kind.review.entities += 1 }
@@ -281,7 +282,9 @@ final class StateReplay {
         kind.review.remade += 1
         if stored.version ?? 0 < kind.runtime.version, let upgraded = kind.runtime.upgraded(stored), upgraded != made {
             kind.review.misled += 1
-            if kind.review.misledExample == nil { kind.review.misledExample = "\(difference()); `upgrade` makes \(text(upgraded))" }
+            if kind.review.misledExample == nil {
+                kind.review.misledExample = "\(difference()); `upgrade` makes \(text(upgraded))"
+            }
         }
         // New members are expected in a new version.
         guard let old = try? JSONValue.parse(stored.state).object, let new = try? JSONValue.parse(made).object,
