@@ -15,9 +15,10 @@ public struct WriteBatch: Sendable {
         case truncate(GroupID, from: LogIndex)
         case append(GroupID, [Entry])
         case commit(GroupID, LogIndex)
-        case checkpoint(GroupID, SnapshotPoint, ShardCheckpoint)
-        case stage(GroupID, ShardCheckpoint?)
-        case installSnapshot(GroupID, SnapshotPoint, ShardCheckpoint)
+        // Indirect, so that the frequent operations are small.
+        indirect case checkpoint(GroupID, SnapshotPoint, ShardCheckpoint)
+        indirect case stage(GroupID, ShardCheckpoint?)
+        indirect case installSnapshot(GroupID, SnapshotPoint, ShardCheckpoint)
         case trim(GroupID, before: LogIndex)
     }
 
@@ -59,7 +60,7 @@ public struct WriteBatch: Sendable {
 
     /// Appends entries that follow the group's last one, by index and by checksum.
     public mutating func append(_ group: GroupID, _ entries: [Entry]) {
-        for entry in entries { payloadBytes += entry.payload.count }
+        for index in entries.indices { payloadBytes += entries[index].payload.count }
         operations.append(.append(group, entries))
     }
 

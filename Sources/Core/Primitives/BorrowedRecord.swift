@@ -52,7 +52,8 @@ package struct BorrowedRecord {
     /// payload back.
     /// - Parameter isIntact: the entry's checksum has just been verified, and with it the digest of the content.
     package mutating func read(_ payload: UnsafeRawBufferPointer, isIntact: Bool = false) -> Bool {
-        var reader = RawReader(payload)
+        guard let start = payload.baseAddress else { return false }
+        var reader = RawReader(start: start, count: payload.count)
         let isRead =
             switch reader.number(UInt8.self) {
             case EntryRecord.formatOne: readFormatOne(&reader)
@@ -62,6 +63,7 @@ package struct BorrowedRecord {
         return isRead && reader.isAtEnd
     }
 
+    @inline(__always)
     private mutating func readFormatOne(_ reader: inout RawReader) -> Bool {
         guard let firstRevision = reader.number(UInt64.self), let recordedAt = reader.number(Int64.self),
             let fingerprint = reader.number(UInt64.self), let tag = reader.number(UInt8.self), tag <= 2
@@ -74,6 +76,7 @@ package struct BorrowedRecord {
         return true
     }
 
+    @inline(__always)
     private mutating func readFormatTwo(_ reader: inout RawReader, _ isIntact: Bool) -> Bool {
         guard let skeleton = reader.number(UInt8.self), let firstRevision = reader.number(UInt64.self),
             let recordedAt = reader.number(Int64.self),
@@ -95,6 +98,7 @@ package struct BorrowedRecord {
         return true
     }
 
+    @inline(__always)
     private mutating func readSession(_ reader: inout RawReader) -> Bool {
         guard let client = reader.number(UInt64.self), let opened = reader.number(Int64.self),
             let number = reader.number(UInt64.self),
@@ -104,6 +108,7 @@ package struct BorrowedRecord {
         return true
     }
 
+    @inline(__always)
     private mutating func readKey(_ reader: inout RawReader) -> Bool {
         guard let key = reader.short() else { return false }
         request = .key(key)
@@ -113,20 +118,20 @@ package struct BorrowedRecord {
 
 /// Reads little-endian numbers and slices without copying; nil past the end.
 private struct RawReader {
-    let bytes: UnsafeRawBufferPointer
-    private(set) var offset = 0
+    let start: UnsafeRawPointer
+    let count: Int
+    /// Never more than `count`, so no sum below overflows.
+    var offset = 0
 
-    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
-
-    var isAtEnd: Bool { offset == bytes.count }
-    var rest: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: bytes[offset...]) }
+    var isAtEnd: Bool { offset == count }
+    var rest: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start + offset, count: count - offset) }
 
     @inline(__always)
     mutating func number<Number: FixedWidthInteger & BitwiseCopyable>(_: Number.Type) -> Number? {
         let size = MemoryLayout<Number>.size
-        guard bytes.count - offset >= size else { return nil }
-        defer { offset += size }
-        return Number(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Number.self))
+        guard count &- offset >= size else { return nil }
+        defer { offset &+= size }
+        return Number(littleEndian: start.loadUnaligned(fromByteOffset: offset, as: Number.self))
     }
 
     @inline(__always)
@@ -135,10 +140,10 @@ private struct RawReader {
     mutating func long() -> UnsafeRawBufferPointer? { number(UInt32.self).flatMap { slice(Int($0)) } }
 
     @inline(__always)
-    mutating func slice(_ count: Int) -> UnsafeRawBufferPointer? {
-        guard bytes.count - offset >= count else { return nil }
-        defer { offset += count }
-        return UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count])
+    mutating func slice(_ size: Int) -> UnsafeRawBufferPointer? {
+        guard count &- offset >= size else { return nil }
+        defer { offset &+= size }
+        return UnsafeRawBufferPointer(start: start + offset, count: size)
     }
 }
 
@@ -161,9 +166,11 @@ extension BorrowedRecord {
 
     /// Encodes a record whose fields are known to fit. Traps if one is too long.
     func encodedWithinLimits() -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: encodedBytes)
-        bytes.withUnsafeMutableBytes { write(to: $0.baseAddress!) }
-        return bytes
+        let count = encodedBytes
+        return Array(unsafeUninitializedCapacity: count) { bytes, written in
+            write(to: bytes.baseAddress!)
+            written = count
+        }
     }
 
     /// Writes the encoded record over the beginning of `buffer`, which grows if it must; nil as `encoded()`.

@@ -2,11 +2,24 @@
 ///
 /// `ByteReader` reads them back.
 public struct ByteWriter: Sendable {
-    public private(set) var bytes: [UInt8]
+    /// Only the first `count` bytes are set. Storing into an array takes a third of the time of appending to it.
+    private var storage: [UInt8] = []
+    public private(set) var count = 0
 
-    public init(reserving capacity: Int = 64) {
-        bytes = []
-        bytes.reserveCapacity(capacity)
+    public init(reserving capacity: Int = 64) { if capacity > 0 { grow(by: capacity) } }
+
+    /// A copy of what was written.
+    public var bytes: [UInt8] {
+        storage.withUnsafeBufferPointer { Array(UnsafeBufferPointer(start: $0.baseAddress, count: count)) }
+    }
+
+    @inline(never)
+    private mutating func grow(by added: Int) {
+        let capacity = max(2 * count, count + added, 64)
+        storage = Array(unsafeUninitializedCapacity: capacity) { grown, length in
+            _ = grown.initialize(fromContentsOf: storage[..<count])
+            length = capacity
+        }
     }
 
     /// Traps for a number of more than 64 bits.
@@ -19,43 +32,47 @@ public struct ByteWriter: Sendable {
     @usableFromInline
     mutating func append(_ value: UInt64, bytes size: Int) {
         precondition(size <= 8)
-        bytes.append(addingCapacity: 8) { span in
-            span.withUnsafeMutableBufferPointer { buffer, count in
-                UnsafeMutableRawBufferPointer(buffer).storeBytes(
-                    of: value.littleEndian, toByteOffset: count, as: UInt64.self)
-                count += size
-            }
-        }
+        append(value, bytes: size, then: UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
-    public mutating func write(_ value: Bool) { bytes.append(value ? 1 : 0) }
+    @inline(__always)
+    private mutating func append(_ value: UInt64, bytes size: Int, then raw: UnsafeRawBufferPointer) {
+        let start = count
+        if storage.count &- start < 8 + raw.count { grow(by: 8 + raw.count) }
+        storage.withUnsafeMutableBytes { storage in
+            let next = storage.baseAddress! + start
+            next.storeBytes(of: value.littleEndian, as: UInt64.self)
+            if let source = raw.baseAddress { (next + size).copyMemory(from: source, byteCount: raw.count) }
+        }
+        count = start &+ size &+ raw.count
+    }
+
+    public mutating func write(_ value: Bool) { append(value ? 1 : 0, bytes: 1) }
 
     /// A 16-bit length, then the bytes. Traps for more than 65,535 bytes; callers check limits first.
     public mutating func writeShort(_ value: some Collection<UInt8>) {
         write(UInt16(value.count))
-        bytes.append(contentsOf: value)
+        append(raw: value)
     }
 
     /// A 32-bit length, then the bytes. Traps for 4 GiB or more; callers check limits first.
-    public mutating func writeLong(_ value: [UInt8]) {
-        write(UInt32(value.count))
-        bytes.append(contentsOf: value)
-    }
+    public mutating func writeLong(_ value: [UInt8]) { value.withUnsafeBytes { writeLong($0) } }
 
     /// Other modules would call the generic function unspecialized.
     public mutating func writeShort(_ value: [UInt8]) { value.withUnsafeBytes { writeShort($0) } }
 
-    public mutating func writeShort(_ value: String) { writeShort(value.utf8) }
+    public mutating func writeShort(_ value: String) {
+        var value = value
+        value.withUTF8 { writeShort(UnsafeRawBufferPointer($0)) }
+    }
 
     /// The same for bytes in a buffer.
     package mutating func writeShort(_ value: UnsafeRawBufferPointer) {
-        write(UInt16(value.count))
-        append(value)
+        append(UInt64(UInt16(value.count)), bytes: 2, then: value)
     }
 
     package mutating func writeLong(_ value: UnsafeRawBufferPointer) {
-        write(UInt32(value.count))
-        append(value)
+        append(UInt64(UInt32(value.count)), bytes: 4, then: value)
     }
 
     public mutating func write(_ value: UniqueID) {
@@ -63,19 +80,18 @@ public struct ByteWriter: Sendable {
         write(value.low)
     }
 
-    private mutating func append(_ raw: UnsafeRawBufferPointer) { bytes.append(contentsOf: raw) }
-
-    public mutating func append(raw value: some Sequence<UInt8>) { bytes.append(contentsOf: value) }
+    public mutating func append(raw value: some Sequence<UInt8>) {
+        Array(value).withUnsafeBytes { append(0, bytes: 0, then: $0) }
+    }
 
     /// Overwrites a number at `offset`, for a length or a digest that is known only after its content.
     public mutating func patch<Value: FixedWidthInteger>(_ value: Value, at offset: Int) {
         let size = MemoryLayout<Value>.size
-        precondition(offset >= 0 && offset + size <= bytes.count, "patch at \(offset) of \(bytes.count) bytes")
-        bytes.withUnsafeMutableBytes { $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: Value.self) }
+        precondition(offset >= 0 && offset + size <= count, "patch at \(offset) of \(count) bytes")
+        storage.withUnsafeMutableBytes { $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: Value.self) }
     }
 
-    public mutating func removeAll() { bytes.removeAll(keepingCapacity: true) }
-    public var count: Int { bytes.count }
+    public mutating func removeAll() { count = 0 }
 }
 
 /// Bytes from outside that do not match their format.
@@ -138,9 +154,15 @@ public struct ByteReader: Sendable {
     }
 
     public mutating func readShortString() throws(MalformedBytes) -> String {
-        let bytes = try readShort()
-        guard isUTF8(bytes) else { throw MalformedBytes("a text field is not UTF-8") }
-        return String(decoding: bytes, as: UTF8.self)
+        let count = Int(try read(UInt16.self))
+        guard end - offset >= count else { throw truncated(count) }
+        defer { offset += count }
+        let text = bytes.withUnsafeBufferPointer { all in
+            let field = UnsafeBufferPointer(rebasing: all[offset..<offset + count])
+            return isASCII(field) ? String(decoding: field, as: UTF8.self) : String(validating: field, as: UTF8.self)
+        }
+        guard let text else { throw MalformedBytes("a text field is not UTF-8") }
+        return text
     }
 
     public mutating func readUniqueID() throws(MalformedBytes) -> UniqueID {
@@ -160,10 +182,11 @@ public struct ByteReader: Sendable {
 
 /// Whether `bytes` are well-formed UTF-8.
 public func isUTF8(_ bytes: [UInt8]) -> Bool {
-    // Fast path for ASCII, which nearly all text is.
-    let highBits = bytes.withUnsafeBufferPointer { $0.reduce(0) { $0 | $1 } }
-    return highBits < 0x80 || String(validating: bytes, as: UTF8.self) != nil
+    bytes.withUnsafeBufferPointer { isASCII($0) } || String(validating: bytes, as: UTF8.self) != nil
 }
+
+/// Faster than validating UTF-8, and true of nearly all text.
+private func isASCII(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool { bytes.reduce(0) { $0 | $1 } < 0x80 }
 
 /// Bytes as text that needs no escape in a URL: RFC 4648 §5, without padding.
 public enum Base64URL {

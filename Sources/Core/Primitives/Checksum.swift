@@ -12,8 +12,14 @@ public enum Checksum {
     }
 
     /// The XXH64 of `bytes` under `seed`.
-    public static func xxh64(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
-        let count = bytes.count
+    public static func xxh64(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 { hash(bytes, seed: seed) }
+
+    /// Inlined, so that a known length needs no loops.
+    @inline(__always)
+    private static func hash(_ buffer: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
+        let count = buffer.count
+        // An empty buffer may have no address, and is not read.
+        let bytes = buffer.baseAddress ?? UnsafeRawPointer(bitPattern: 1)!
         var offset = 0
         var hash: UInt64
         if count >= 32 {
@@ -44,7 +50,7 @@ public enum Checksum {
             offset &+= 4
         }
         while offset < count {
-            hash = rotate(hash ^ (UInt64(bytes[offset]) &* prime5), 11) &* prime1
+            hash = rotate(hash ^ (UInt64(bytes.load(fromByteOffset: offset, as: UInt8.self)) &* prime5), 11) &* prime1
             offset &+= 1
         }
         hash = (hash ^ (hash >> 33)) &* prime2
@@ -69,7 +75,7 @@ public enum Checksum {
         // The header is hashed into the seed, so that the payload need not be copied behind it.
         let header = (term.rawValue, index.rawValue, UInt64(type))
         let seed = withUnsafeBytes(of: (header.0.littleEndian, header.1.littleEndian, header.2.littleEndian)) {
-            xxh64($0, seed: previous)
+            hash($0, seed: previous)
         }
         guard type == EntryType.record.rawValue, let skeleton = RecordSeal.skeleton(of: payload) else {
             return xxh64(payload, seed: seed)
@@ -79,7 +85,7 @@ public enum Checksum {
         return RecordSeal.isIntact(payload, skeleton: skeleton) ? sum : ~sum
     }
 
-    private static func load64(_ bytes: UnsafeRawBufferPointer, _ offset: Int) -> UInt64 {
+    private static func load64(_ bytes: UnsafeRawPointer, _ offset: Int) -> UInt64 {
         UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
     private static func rotate(_ value: UInt64, _ bits: UInt64) -> UInt64 { value << bits | value >> (64 &- bits) }

@@ -139,6 +139,11 @@ extension EntryRecord {
         self.init(
             entity: [], firstRevision: 0, events: [], request: nil, fingerprint: 0, reply: [],
             recordedAt: WallTime(milliseconds: 0))
+        try decode(bytes)
+    }
+
+    /// Becomes the record that `bytes` encode. Reuses the storage of `entity` and `events`.
+    package mutating func decode(_ bytes: [UInt8]) throws(MalformedBytes) {
         if bytes.withUnsafeBytes({ fill(from: $0) }) { return }
         guard let format = bytes.first, format == Self.formatOne || format == Self.formatTwo else {
             throw MalformedBytes("entry format \(bytes.first.map(String.init) ?? "of no bytes") is not known")
@@ -154,7 +159,7 @@ extension EntryRecord {
             return false
         }
         switch record.request {
-        case .none: break
+        case .none: request = nil
         case .session(let client, let opened, let number, let acknowledgedBelow):
             request = .session(
                 SessionRequest(client: client, opened: opened, number: number, acknowledgedBelow: acknowledgedBelow))
@@ -163,10 +168,13 @@ extension EntryRecord {
         firstRevision = record.firstRevision
         recordedAt = WallTime(milliseconds: record.recordedAt)
         fingerprint = record.fingerprint
-        entity = Array(copying: record.entity)
-        events = Array(copying: record.events)
+        entity.overwrite(with: record.entity)
+        events.overwrite(with: record.events)
         reply = Array(copying: record.reply)
-        guard let found = record.details else { return true }
+        guard let found = record.details else {
+            details = nil
+            return true
+        }
         guard found.metadata.count <= limit, found.actions.count <= 2 * limit else { return false }
         func word(at offset: Int) -> UInt64 {
             UInt64(littleEndian: found.salt.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
@@ -182,7 +190,13 @@ extension EntryRecord {
 extension [UInt8] {
     /// The fastest way to copy bytes.
     fileprivate init(copying bytes: UnsafeRawBufferPointer) {
-        self = Array(bytes.bindMemory(to: UInt8.self))
+        self = bytes.isEmpty ? [] : Array(bytes.bindMemory(to: UInt8.self))
+    }
+
+    /// Needs no allocation if the length is the same, as is usual among the records of one kind.
+    fileprivate mutating func overwrite(with bytes: UnsafeRawBufferPointer) {
+        guard count == bytes.count, !isEmpty else { return self = Array(copying: bytes) }
+        withUnsafeMutableBytes { $0.copyMemory(from: bytes) }
     }
 }
 

@@ -40,7 +40,11 @@ extension ShardMachine {
                 apply(blank, of: entry)
                 result = nil
             } else {
-                result = try apply(try EntryRecord(encoded: entry.payload), of: entry, beforeEvents)
+                var record: EntryRecord?
+                swap(&record, &lastRecord)
+                if try record?.decode(entry.payload) == nil { record = try EntryRecord(encoded: entry.payload) }
+                result = try apply(record!, of: entry, beforeEvents)
+                if entry.payload.count <= 4_096 { swap(&record, &lastRecord) }
             }
         }
         dirtyEntries += 1

@@ -74,20 +74,16 @@ extension ShardMachine {
             let earlier = try earlierAttempt(of: command, fingerprint)
             if case .answered(let submission) = earlier { return submission }
             try checkAvailability(of: command.entity)
-            var load = load(of: command.entity, wantsState: false)
-            if case .keyUnknown(let key) = earlier { load.key = key }
+            let unknownKey: [UInt8]? = if case .keyUnknown(let key) = earlier { key } else { nil }
             guard let position = known ?? newSlot(of: command.entity) else {
-                load.wantsState = true
-                return .needs(load)
+                return needs(command.entity, state: true, key: unknownKey)
             }
             switch entities.slots[position].availability(on: .newest) {
             case .quarantined(let reason): throw Self.quarantined(command.entity, reason)
-            case .notLoaded:
-                load.wantsState = true
-                return .needs(load)
+            case .notLoaded: return needs(command.entity, state: true, key: unknownKey)
             case .ready(let value, let revision):
                 entities.settle(position)
-                if load.key != nil { return .needs(load) }
+                if unknownKey != nil { return needs(command.entity, state: false, key: unknownKey) }
                 let isExpected = command.expectedRevision ?? revision == revision
                 if command.attempt == .afterLoss || command.isDoubtful, trial == .none, isExpected {
                     return .mustBeTried
@@ -99,6 +95,12 @@ extension ShardMachine {
         } catch {
             return .reject(error)
         }
+    }
+
+    private mutating func needs(_ entity: [UInt8], state: Bool, key: [UInt8]?) -> Submission {
+        var load = load(of: entity, wantsState: state)
+        load.key = key
+        return .needs(load)
     }
 
     private mutating func decide(
@@ -246,7 +248,8 @@ struct Proposal: Sendable {
 struct Proposals: Sendable {
     private(set) var queue: Deque<Logged> = []
     private var sessions: [UInt64: ClientProposals] = [:]
-    private var numbered: [Numbered: ProposedRequest] = [:]
+    /// Nil until a request may be a retry, which is rare, and again once the queue is empty.
+    private var numbered: [Numbered: ProposedRequest]?
     private var keys: [KeyTable.Key: ProposedRequest] = [:]
 
     /// A record in the leader's log that is not committed yet.
@@ -285,9 +288,18 @@ struct Proposals: Sendable {
     func session(of client: UInt64) -> ClientProposals? { sessions[client] }
 
     /// The proposal for the same request of a client with requests under way.
-    func pending(_ request: SessionRequest, in session: ClientProposals) -> ProposedRequest? {
+    mutating func pending(_ request: SessionRequest, in session: ClientProposals) -> ProposedRequest? {
         // Clients count upwards, so a new request nearly always has the highest number.
-        request.number > session.highestNumber ? nil : numbered[Numbered(request)]
+        guard request.number <= session.highestNumber else { return nil }
+        if numbered == nil {
+            numbered = [:]
+            for logged in queue {
+                guard case .session(let earlier) = logged.record.proposal.request else { continue }
+                numbered?[Numbered(earlier)] = ProposedRequest(
+                    index: logged.index, fingerprint: logged.record.proposal.fingerprint)
+            }
+        }
+        return numbered?[Numbered(request)]
     }
 
     func pending(_ key: KeyTable.Key) -> ProposedRequest? { keys[key] }
@@ -299,7 +311,7 @@ struct Proposals: Sendable {
         case nil: break
         case .session(let request):
             sessions[request.client, default: ClientProposals(opened: request.opened)].note(request)
-            numbered[Numbered(request)] = pending
+            numbered?[Numbered(request)] = pending
         case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = pending
         }
         queue.append(logged)
@@ -311,9 +323,10 @@ struct Proposals: Sendable {
         switch logged.record.proposal.request {
         case nil: break
         case .session(let request):
-            numbered[Numbered(request)] = nil
-            sessions[request.client]?.count -= 1
-            if sessions[request.client]?.count == 0 { sessions[request.client] = nil }
+            if queue.isEmpty { numbered = nil } else { numbered?[Numbered(request)] = nil }
+            guard let index = sessions.index(forKey: request.client) else { break }
+            sessions.values[index].count -= 1
+            if sessions.values[index].count == 0 { sessions.remove(at: index) }
         case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = nil
         }
         return logged
@@ -322,7 +335,7 @@ struct Proposals: Sendable {
     mutating func removeAll() {
         queue.removeAll()
         sessions.removeAll()
-        numbered.removeAll()
+        numbered = nil
         keys.removeAll()
     }
 }

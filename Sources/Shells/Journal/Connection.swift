@@ -190,7 +190,7 @@ final class Connection {
 /// has run to its end or is reset, as SQLite does not copy them.
 final class Statement {
     let handle: OpaquePointer
-    private let connection: Connection
+    let connection: Connection
 
     init(_ sql: String, on connection: Connection) throws(JournalError) {
         var prepared: OpaquePointer?

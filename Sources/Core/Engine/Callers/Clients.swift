@@ -13,9 +13,9 @@ public struct ClientID: RawRepresentable, Hashable, Sendable {
 struct Clients {
     /// The names in their certificates.
     private var names: [ClientID: String] = [:]
-    private var answers: [ClientID: ClientAnswers] = [:]
-    /// Clients with answers, in the order of their first ones.
-    private var order: [ClientID] = []
+    /// In the order of each client's first answer.
+    private var waiting: [(client: ClientID, answers: ClientAnswers)] = []
+    private var positions: [ClientID: Int] = [:]
 
     mutating func connected(_ client: ClientID, name: String?) {
         names[client] = name
@@ -23,28 +23,35 @@ struct Clients {
 
     mutating func disconnected(_ client: ClientID) {
         names[client] = nil
-        answers[client] = nil
-        order.removeAll { $0 == client }
+        if let position = positions[client] { waiting[position].answers = ClientAnswers() }
     }
 
     func name(of client: ClientID) -> String? { names[client] }
 
+    @inline(__always)
     mutating func answer(
         _ client: ClientID, _ correlation: UInt64, _ response: Response, _ settings: EngineSettings
     ) {
-        // One lookup only, as this runs for every answer.
-        let isFirst = answers[client, default: ClientAnswers()].write(
-            correlation, response,
-            frameBytesMax: settings.frameBytesMax, bytesMax: settings.clientAnswerBytesMax)
-        if isFirst { order.append(client) }
+        let position = position(of: client)
+        waiting[position].answers.write(
+            correlation, response, frameBytesMax: settings.frameBytesMax, bytesMax: settings.clientAnswerBytesMax)
+    }
+
+    private mutating func position(of client: ClientID) -> Int {
+        if !waiting.isEmpty, waiting[waiting.count - 1].client == client { return waiting.count - 1 }
+        if let position = positions[client] { return position }
+        positions[client] = waiting.count
+        waiting.append((client, ClientAnswers()))
+        return waiting.count - 1
     }
 
     mutating func takeFrames(into frames: inout [EngineOutputs.ClientFrame]) {
-        for client in order {
-            guard let answers = answers.removeValue(forKey: client) else { continue }
+        guard !waiting.isEmpty else { return }
+        for (client, answers) in waiting {
+            positions[client] = nil
             for frame in answers.frames { frames.append(EngineOutputs.ClientFrame(to: client, bytes: frame)) }
         }
-        order.removeAll(keepingCapacity: true)
+        waiting.removeAll(keepingCapacity: true)
     }
 }
 
@@ -54,26 +61,24 @@ struct Clients {
 struct ClientAnswers {
     private var closed: [[UInt8]] = []
     private var closedBytes = 0
-    private var writer = ByteWriter(reserving: 256)
+    private var writer = ByteWriter(reserving: 960)
 
-    /// Adds an answer; true if it is the turn's first for this client.
-    ///
     /// - Parameters:
     ///   - frameBytesMax: a frame is closed at this size.
     ///   - bytesMax: beyond it, queries are answered with `overloaded`. Committed commands are always answered, as they
     ///     must not be asked again.
-    mutating func write(_ correlation: UInt64, _ response: Response, frameBytesMax: Int, bytesMax: Int) -> Bool {
-        let isFirst = closed.isEmpty && writer.count == 0
+    mutating func write(_ correlation: UInt64, _ response: Response, frameBytesMax: Int, bytesMax: Int) {
         writer.write(correlation)
-        writer.write(
-            response.changesNothing && closedBytes + writer.count + response.payloadBytes > bytesMax
-                ? .failed(.overloaded) : response)
+        if response.changesNothing, closedBytes + writer.count + response.payloadBytes > bytesMax {
+            writer.write(Response.failed(.overloaded))
+        } else {
+            writer.write(response)
+        }
         if writer.count >= frameBytesMax {
             closed.append(writer.bytes)
             closedBytes += writer.count
-            writer = ByteWriter(reserving: 256)
+            writer.removeAll()
         }
-        return isFirst
     }
 
     /// In order; each at most one answer longer than `frameBytesMax`.

@@ -50,12 +50,12 @@ extension ShardMachine {
                 throw Self.expired
             }
             if request.opened == session.opened {
-                if let reply = session.reply(to: request.number), reply.outcome.isBlank {
+                if let reply = session.reply(to: request.number) {
+                    if !reply.outcome.isBlank {
+                        return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
+                    }
                     guard request.isFromShard else { throw Self.erased }
                     return .answered(.done(reply.ofErased))
-                }
-                if let reply = session.reply(to: request.number) {
-                    return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
                 }
                 guard request.number >= session.acknowledgedBelow else { throw Self.acknowledged }
                 replies = session.replies.count
@@ -164,7 +164,7 @@ struct CommandFingerprint {
     /// The hash of the payload's bytes, which is what release 0.1 recorded.
     private let literal: UInt64
 
-    init(_ command: CommandRequest) {
+    init(_ command: borrowing CommandRequest) {
         guard let request = command.request else {
             (recorded, literal) = (0, 0)
             return

@@ -5,7 +5,7 @@ struct RecencyList: Sendable {
     private var links: [Link] = []
     /// The least recently used one; -1 if empty.
     private(set) var oldest = -1
-    private var newest = -1
+    private(set) var newest = -1
     private(set) var count = 0
 
     private struct Link {

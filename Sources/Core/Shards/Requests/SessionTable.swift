@@ -31,6 +31,8 @@ struct SessionTable: Sendable {
         var replies: Deque<NumberedReply>
         var bytes = 0
         var isChanged = false
+        /// No reply has a higher number. Clients count upwards, so a new request seldom needs a search.
+        var highestNumber: UInt64 = 0
     }
 
     /// What a reply and a session count for beside their bytes of JSON. Never change it, as it decides what is
@@ -48,7 +50,8 @@ struct SessionTable: Sendable {
             let position = add(
                 Session(
                     client: row.client, opened: row.opened, acknowledgedBelow: row.acknowledgedBelow,
-                    lastIndex: row.lastIndex, replies: Deque(row.replies)))
+                    lastIndex: row.lastIndex, replies: Deque(row.replies), highestNumber: row.replies.last?.number ?? 0)
+            )
             let size = row.replies.reduce(Self.sessionOverhead) { $0 + Self.size(of: $1.reply) }
             sessions[position].bytes = size
             bytes += size
@@ -64,26 +67,29 @@ struct SessionTable: Sendable {
         return isPastEnd ? .max : next
     }
 
-    func session(of client: UInt64) -> Session? { positions[client].map { sessions[$0] } }
+    @inline(__always)
+    func session(of client: UInt64) -> Session? { position(of: client).map { sessions[$0] } }
+
+    /// A client's requests mostly follow each other, which saves hashing.
+    @inline(__always)
+    private func position(of client: UInt64) -> Int? {
+        recency.newest >= 0 && sessions[recency.newest].client == client ? recency.newest : positions[client]
+    }
 
     /// Records the reply to `request`, committed at `reply.index`.
     mutating func record(_ request: SessionRequest, _ reply: StoredReply) {
         guard let position = position(for: request) else { return }
         recency.use(position)
         markChanged(position)
-        sessions[position].lastIndex = reply.index
-        acknowledge(
-            below: broken.contains(.forgetReplyAtOnce) ? request.number + 1 : request.acknowledgedBelow, at: position)
-        if request.number >= sessions[position].acknowledgedBelow {
-            insert(NumberedReply(number: request.number, reply: reply), at: position)
-        }
+        let acknowledged = broken.contains(.forgetReplyAtOnce) ? request.number + 1 : request.acknowledgedBelow
+        bytes += sessions[position].record(reply, to: request.number, acknowledgedBelow: acknowledged)
         while recency.count > countMax || (bytes > bytesMax && recency.count > 1) { forgetOldest() }
     }
 
     /// The index of the request's session, which is created if it is new; nil if it was or may have been forgotten, as
     /// then it is unknown which of its requests took effect.
     private mutating func position(for request: SessionRequest) -> Int? {
-        if let position = positions[request.client] {
+        if let position = position(of: request.client) {
             let opened = sessions[position].opened
             if request.opened < opened { return nil }
             if request.opened > opened { restart(position, with: request) }
@@ -103,6 +109,7 @@ struct SessionTable: Sendable {
         sessions[position].opened = request.opened
         newest = max(newest, request.opened)
         sessions[position].acknowledgedBelow = 0
+        sessions[position].highestNumber = 0
         sessions[position].replies.removeAll()
     }
 
@@ -120,26 +127,6 @@ struct SessionTable: Sendable {
         return position
     }
 
-    private mutating func acknowledge(below number: UInt64, at position: Int) {
-        guard number > sessions[position].acknowledgedBelow else { return }
-        sessions[position].acknowledgedBelow = number
-        while !sessions[position].replies.isEmpty, sessions[position].replies[0].number < number {
-            let size = Self.size(of: sessions[position].replies.removeFirst().reply)
-            sessions[position].bytes -= size
-            bytes -= size
-        }
-    }
-
-    private mutating func insert(_ reply: NumberedReply, at position: Int) {
-        let epoch = sessions[position].replies.epoch(of: reply.number)
-        // The first answer is kept.
-        guard !epoch.isTaken else { return }
-        sessions[position].replies.insert(reply, at: epoch.offset)
-        let size = Self.size(of: reply.reply)
-        sessions[position].bytes += size
-        bytes += size
-    }
-
     private mutating func forgetOldest() {
         let position = recency.oldest
         let session = sessions[position]
@@ -154,6 +141,7 @@ struct SessionTable: Sendable {
         free.append(position)
     }
 
+    @inline(__always)
     static func size(of reply: StoredReply) -> Int {
         replyOverhead + reply.outcome.json.count + (reply.outcome.refusalMessage?.utf8.count ?? 0)
     }
@@ -169,9 +157,9 @@ extension SessionTable {
     /// Erases the answers of these entries.
     mutating func erase(_ entries: Set<LogIndex>) {
         for position in positions.values.sorted() {
-            for epoch in sessions[position].replies.indices
-            where entries.contains(sessions[position].replies[epoch].reply.index) {
-                sessions[position].replies[epoch].reply.blank()
+            for offset in sessions[position].replies.indices
+            where entries.contains(sessions[position].replies[offset].reply.index) {
+                sessions[position].replies[offset].reply.blank()
                 markChanged(position)
             }
         }
@@ -203,8 +191,37 @@ extension SessionTable {
 extension SessionTable.Session {
     /// The recorded reply to request `number`.
     func reply(to number: UInt64) -> StoredReply? {
-        let epoch = replies.epoch(of: number)
-        return epoch.isTaken ? replies[epoch.offset].reply : nil
+        guard number <= highestNumber else { return nil }
+        let found = replies.search(for: number)
+        return found.isTaken ? replies[found.offset].reply : nil
+    }
+
+    /// Drops the acknowledged replies and adds one. Returns by how many bytes the session grew.
+    fileprivate mutating func record(_ reply: StoredReply, to number: UInt64, acknowledgedBelow: UInt64) -> Int {
+        let before = bytes
+        lastIndex = reply.index
+        if acknowledgedBelow > self.acknowledgedBelow {
+            self.acknowledgedBelow = acknowledgedBelow
+            var count = 0
+            for kept in replies {
+                guard kept.number < acknowledgedBelow else { break }
+                bytes -= SessionTable.size(of: kept.reply)
+                count += 1
+            }
+            replies.removeFirst(count)
+        }
+        guard number >= self.acknowledgedBelow else { return bytes - before }
+        if number > highestNumber {
+            highestNumber = number
+            replies.append(NumberedReply(number: number, reply: reply))
+        } else {
+            let found = replies.search(for: number)
+            // The first answer is kept.
+            if found.isTaken { return bytes - before }
+            replies.insert(NumberedReply(number: number, reply: reply), at: found.offset)
+        }
+        bytes += SessionTable.size(of: reply)
+        return bytes - before
     }
 }
 
@@ -214,15 +231,13 @@ extension StoredReply {
 
 extension Deque<NumberedReply> {
     /// Where the reply to request `number` is or would be.
-    fileprivate func epoch(of number: UInt64) -> (offset: Int, isTaken: Bool) {
-        // Clients count upwards, so it is nearly always after the last.
-        guard let last, last.number >= number else { return (count, false) }
+    fileprivate func search(for number: UInt64) -> (offset: Int, isTaken: Bool) {
         var low = 0
         var high = count
         while low < high {
             let middle = (low + high) / 2
             if self[middle].number < number { low = middle + 1 } else { high = middle }
         }
-        return (low, self[low].number == number)
+        return (low, low < count && self[low].number == number)
     }
 }

@@ -79,10 +79,10 @@ extension JournalFile {
 
     /// Appends entries after the group's last one. Checks index, term and checksum once more: a wrong chain on the disk
     /// would otherwise be found only after a restart.
-    func append(_ entries: [Entry], to group: StoredGroup) throws(JournalError) {
-        guard let first = entries.first, let replica = group.replica else { return }
-        let statement = statements.insertEntry
-        statement.bind(1, replica)
+    /// - Parameter entriesLeft: these entries, and those of the appends directly after this one.
+    func append(_ entries: [Entry], to group: StoredGroup, _ entriesLeft: inout Int) throws(JournalError) {
+        guard !entries.isEmpty, let replica = group.replica else { return }
+        let (single, several) = (statements.insertEntry, statements.insertEntries)
         let start = nextPosition
         var last = group.last
         hashes.removeAll(keepingCapacity: true)
@@ -94,14 +94,15 @@ extension JournalFile {
                         + group.name)
             }
             if version < Migrations.details, entry.hasDetails { try raiseVersion(to: Migrations.details) }
-            statement.bind(2, entry.term.rawValue)
-            hashes.append(try JournalRow.write(entry, at: nextPosition, with: statement))
+            let insert = several.boundRows > 0 || entriesLeft >= several.rows ? several : single
+            hashes.append(try insert.add(entry, of: replica, at: nextPosition))
+            entriesLeft -= 1
             nextPosition += 1
             last = LogPoint(entry)
         }
         group.last = last
         rowsSinceFlush += entries.count
-        index.append(replica, at: first.index, positions: start..<nextPosition, hashes: hashes)
+        index.append(replica, at: entries[0].index, positions: start..<nextPosition, hashes: hashes)
     }
 
     /// Marks the file as unreadable for older versions, from the current transaction on.

@@ -26,7 +26,7 @@ public final class JournalFile {
     var replicas: [GroupID: StoredGroup] = [:]
     var hasRecovered = false
     var nextReplica: Int64
-    var nextPosition: Int64 = 1
+    @exclusivity(unchecked) var nextPosition: Int64 = 1
     var flushedThrough: Int64
     var rowsSinceFlush = 0
     /// The entity hashes of the entries being appended. A property to reuse its storage.
@@ -130,9 +130,7 @@ public final class JournalFile {
         try watchFolder(every: Self.commitWatchMilliseconds)
         try begin()
         do {
-            for batch in batches {
-                for operation in batch.operations { try perform(operation) }
-            }
+            for batch in batches { try perform(batch.operations) }
             if monotonicMilliseconds() - committedSince >= options.commitDelayMilliseconds { touchCommitted() }
             try finish()
         } catch {
@@ -199,7 +197,20 @@ public final class JournalFile {
         if let walSalt { lock.note(WALNote(salt: walSalt, frames: connection.walFrames)) }
     }
 
-    private func perform(_ operation: WriteBatch.Operation) throws(JournalError) {
+    private func perform(_ operations: [WriteBatch.Operation]) throws(JournalError) {
+        // Appends that follow each other share statements. Any other operation finds all their rows in the table.
+        var entriesLeft = 0
+        for index in operations.indices {
+            var ahead = entriesLeft == 0 ? index : operations.count
+            while ahead < operations.count, case .append(_, let entries) = operations[ahead] {
+                entriesLeft += entries.count
+                ahead += 1
+            }
+            try perform(operations[index], &entriesLeft)
+        }
+    }
+
+    private func perform(_ operation: WriteBatch.Operation, _ entriesLeft: inout Int) throws(JournalError) {
         switch operation {
         case .adoptCluster(let cluster, let node, let name): try adoptCluster(cluster, node, name)
         case .meet(let peer): try PeerRow.write(peer, with: statements.replacePeer)
@@ -207,7 +218,7 @@ public final class JournalFile {
         case .retireGroup(let group): try retireGroup(group)
         case .hardState(let group, let term, let vote): setHardState(group, term, vote)
         case .truncate(let group, let from): try truncate(active(group), from: from)
-        case .append(let group, let entries): try append(entries, to: active(group))
+        case .append(let group, let entries): try append(entries, to: active(group), &entriesLeft)
         case .commit(let group, let index): noteCommit(active(group), index)
         case .checkpoint(let group, let point, let state): try writeCheckpoint(active(group), point, state)
         case .stage(let group, let part): try stage(active(group), part)
@@ -316,7 +327,9 @@ extension LogPoint {
 struct WriterStatements {
     let begin: Statement
     let commit: Statement
-    let insertEntry: Statement
+    let insertEntry: RowInsert
+    /// Starting and ending a statement costs a fifth of a row. More than four rows save little more.
+    let insertEntries: RowInsert
     let deleteRow: Statement
     let replaceFile: Statement
     let replaceGroup: Statement
@@ -338,7 +351,8 @@ struct WriterStatements {
     init(_ connection: Connection) throws(JournalError) {
         begin = try connection.prepare("BEGIN IMMEDIATE")
         commit = try connection.prepare("COMMIT")
-        insertEntry = try connection.prepare(JournalRow.insert)
+        insertEntry = try RowInsert(rows: 1, on: connection)
+        insertEntries = try RowInsert(rows: 4, on: connection)
         deleteRow = try connection.prepare("DELETE FROM journal WHERE position = ?1 AND replica = ?2")
         replaceFile = try connection.prepare(FileRow.replace)
         replaceGroup = try connection.prepare(GroupRow.replace)

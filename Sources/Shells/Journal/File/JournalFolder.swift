@@ -79,7 +79,7 @@ final class FolderLock {
         }
         noteFound = WALNote(line: Self.read(descriptor, at: Self.noteOffset))
         // Only for the error message that a second process shows.
-        write("process \(getpid())", at: 0)
+        write(Array("process \(getpid())".utf8), at: 0)
     }
 
     /// The note that the last process left, if it did not shut down cleanly.
@@ -88,11 +88,11 @@ final class FolderLock {
     private static let noteOffset = 32
 
     /// Notes how much of the WAL is acknowledged, for the next start. Not flushed: an old note is still a lower bound.
-    func note(_ note: WALNote?) { write(note?.line ?? "", at: Self.noteOffset) }
+    func note(_ note: WALNote?) { write(note?.bytes ?? [], at: Self.noteOffset) }
 
-    private func write(_ line: String, at offset: Int) {
+    private func write(_ line: consuming [UInt8], at offset: Int) {
         guard descriptor >= 0 else { return }
-        var bytes = Array(line.utf8)
+        var bytes = consume line
         bytes += repeatElement(
             UInt8(ascii: " "), count: max(0, (offset == 0 ? Self.noteOffset : WALNote.lineBytes) - 1 - bytes.count))
         bytes.append(UInt8(ascii: "\n"))

@@ -19,11 +19,22 @@ struct WALNote: Hashable {
     static let lineBytes = 64
 
     /// The note as text, which people can read too.
-    var line: String {
-        var numbers = "\(salt) \(frames)"
+    var line: String { String(decoding: bytes, as: UTF8.self) }
+
+    /// Without string interpolation, which is slow, as every commit writes a note.
+    var bytes: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(Self.lineBytes)
+        func append(_ number: UInt64) {
+            if number < 10 { bytes.append(UInt8(ascii: " ")) } else { append(number / 10) }
+            bytes.append(UInt8(ascii: "0") + UInt8(number % 10))
+        }
+        bytes += "wal".utf8
+        append(salt)
+        append(UInt64(frames))
         // Detects a line that was only partly written.
-        let check = numbers.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0) } & 0xffff
-        return "wal \(numbers) \(check)"
+        append(bytes[4...].withUnsafeBytes { Checksum.xxh64($0, seed: 0) } & 0xffff)
+        return bytes
     }
 
     init(salt: UInt64, frames: Int) {

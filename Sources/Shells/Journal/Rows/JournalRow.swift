@@ -1,18 +1,11 @@
-import CHoldfastSQLite
 import HoldfastPrimitives
 import HoldfastRaft
 
-/// Converts log entries to rows of `journal` and back.
+/// Reads log entries from the rows of `journal` that `RowInsert` wrote.
 ///
 /// The columns hold the fields of an `EntryRecord` and reproduce its canonical encoding exactly, so the chained
 /// checksum can be computed from them. Any other payload is stored as a BLOB in `events`.
 enum JournalRow {
-    static let insert = """
-        INSERT INTO journal (replica, term, position, log_index, type, checksum, events, entity, first_revision, request_key,
-        session_client, session_opened, request_number, acknowledged_below, fingerprint, reply, recorded_at, age, version, salt, metadata, actions)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19, ?20, ?21, ?22)
-        """
-
     /// The columns that `Head` and `entry` read, also from files older than format 2.
     static func columns(_ connection: Connection) throws(JournalError) -> String {
         let hasDetails =
@@ -25,89 +18,6 @@ enum JournalRow {
 
     /// The index of the first column after `columns`.
     static let columnCount: Int32 = 21
-
-    /// Binds everything of `entry` except replica and term, runs the insert, and resets the statement.
-    ///
-    /// Binds the payload without a copy; it stays valid until the insert is done.
-    /// - Parameter entry: its checksum must be verified.
-    /// - Returns: 32 bits of the entity's hash; 0 for an entry without an entity.
-    static func write(_ entry: borrowing Entry, at position: Int64, with statement: Statement) throws(JournalError)
-        -> UInt32
-    {
-        statement.bind(3, position)
-        statement.bind(4, entry.index.rawValue)
-        statement.bind(5, Int64(entry.type.rawValue))
-        statement.bind(6, entry.checksum)
-        var hash: UInt32 = 0
-        var result = SQLITE_OK
-        entry.payload.withUnsafeBytes { payload in
-            switch entry.type {
-            case .record:
-                var record = BorrowedRecord()
-                if record.read(payload, isIntact: true) {
-                    hash = entityHash(record.entity)
-                    bind(record, to: statement)
-                } else {
-                    bindBare(to: statement)
-                    statement.bindBlob(7, borrowing: payload)
-                }
-            case .configuration:
-                bindBare(to: statement)
-                statement.bindText(7, borrowing: payload)
-            case .empty:
-                bindBare(to: statement)
-                if payload.isEmpty { statement.bindNull(7) } else { statement.bindBlob(7, borrowing: payload) }
-            }
-            result = sqlite3_step(statement.handle)
-        }
-        guard result == SQLITE_DONE else { throw statement.failure(result) }
-        statement.reset()
-        return hash
-    }
-
-    private static func bind(_ record: BorrowedRecord, to statement: Statement) {
-        statement.bindText(7, borrowing: record.events)
-        statement.bindText(8, borrowing: record.entity)
-        statement.bind(9, record.firstRevision)
-        switch record.request {
-        case .none:
-            for parameter: Int32 in 10...14 { statement.bindNull(parameter) }
-        case .session(let client, let opened, let number, let acknowledgedBelow):
-            statement.bindNull(10)
-            statement.bind(11, client)
-            statement.bind(12, opened)
-            statement.bind(13, number)
-            statement.bind(14, acknowledgedBelow)
-        case .key(let key):
-            statement.bindText(10, borrowing: key)
-            for parameter: Int32 in 11...14 { statement.bindNull(parameter) }
-        }
-        statement.bind(15, record.fingerprint)
-        statement.bindText(16, borrowing: record.reply)
-        statement.bind(17, record.recordedAt)
-        guard let details = record.details else { return bindNoDetails(to: statement) }
-        statement.bind(18, details.age)
-        statement.bind(19, Int64(details.version))
-        statement.bindBlob(20, borrowing: details.salt)
-        if details.metadata.isEmpty {
-            statement.bindNull(21)
-        } else {
-            statement.bindText(21, borrowing: details.metadata)
-        }
-        if details.actions.isEmpty {
-            statement.bindNull(22)
-        } else {
-            statement.bindText(22, borrowing: details.actions)
-        }
-    }
-
-    private static func bindNoDetails(to statement: Statement) {
-        for parameter: Int32 in 18...22 { statement.bindNull(parameter) }
-    }
-
-    private static func bindBare(to statement: Statement) {
-        for parameter: Int32 in 8...22 { statement.bindNull(parameter) }
-    }
 
     /// A part of the entity's hash, enough to skip nearly all rows of other entities.
     static func entityHash(_ entity: UnsafeRawBufferPointer) -> UInt32 {

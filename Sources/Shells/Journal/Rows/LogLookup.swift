@@ -160,10 +160,11 @@ final class PositionIndex: Sendable {
     private let runs = Mutex<[Int64: Run]>([:])
 
     func append(_ replica: Int64, at first: LogIndex, positions: Range<Int64>, hashes: [UInt32]) {
-        runs.withLock { runs in
-            runs[replica, default: Run(first: first)].positions.append(contentsOf: positions)
-            runs[replica]?.hashes.append(contentsOf: hashes)
+        func extend(_ run: inout Run) {
+            run.positions.append(contentsOf: positions)
+            run.hashes.append(contentsOf: hashes)
         }
+        runs.withLock { extend(&$0[replica, default: Run(first: first)]) }
     }
 
     /// Removes the entries from `from` on and returns their positions.
