@@ -98,6 +98,77 @@ import Testing
         try file.close()
     }
 
+    /// Few values for each field, so that a row often has the same as an earlier one, and often not.
+    private static func record(_ random: inout RandomGenerator) -> EntryRecord {
+        var record = EntryRecord.increment(
+            ["", "a", "b", String(repeating: "c", count: 400)].randomElement(using: &random)!,
+            .random(in: 0...2, using: &random), request: requests.randomElement(using: &random)!)
+        let other = EntryRecord.Details(age: .zero, version: 0, salt: .zero, actions: Array("[]".utf8))
+        record.details = [nil, details, other].randomElement(using: &random)!
+        return record
+    }
+
+    @Test func `a record that is decoded over another keeps nothing of it, and changes no copy of it`() throws {
+        var random = RandomGenerator(seed: 1)
+        var reused = Self.record(&random)
+        for _ in 0..<300 {
+            let (copy, bytes, next) = (reused, reused.encoded(), Self.record(&random))
+            try reused.decode(next.encoded())
+            #expect(reused == next)
+            #expect(copy.encoded() == bytes)
+        }
+    }
+
+    @Test func `rows that share a statement keep their own values, between any other operations`() throws {
+        var random = RandomGenerator(seed: 1)
+        let folder = Folder()
+        let file = try JournalFile.withGroup(folder)
+        try file.write(batch { $0.createGroup(descriptor(2)) })
+        var logs: [[Entry]] = [[], []]
+        for _ in 0..<40 {
+            var batch = WriteBatch()
+            for _ in 0..<Int.random(in: 1...8, using: &random) {
+                let shard = Int.random(in: 0...1, using: &random)
+                let (group, start) = (GroupID(UInt32(shard + 1)), logs[shard].count)
+                for _ in 0..<Int.random(in: 0...6, using: &random) {
+                    let isEmpty = Int.random(in: 0..<6, using: &random) == 0
+                    let entry = Entry(
+                        following: logs[shard].last?.checksum ?? 0, term: Term(1),
+                        index: LogIndex(UInt64(logs[shard].count + 1)), type: isEmpty ? .empty : .record,
+                        payload: isEmpty ? [] : Self.record(&random).encoded())
+                    logs[shard].append(entry)
+                }
+                batch.append(group, Array(logs[shard][start...]))
+                if Int.random(in: 0..<4, using: &random) == 0, let last = logs[shard].popLast() {
+                    batch.truncate(group, from: last.index)
+                }
+                if start == 0 { batch.hardState(group, term: Term(2), vote: nil) }
+            }
+            try file.write(batch)
+        }
+        try file.close()
+        let (again, recovery) = try JournalFile.opened(folder)
+        #expect(recovery.groups.map(\.log.entries) == logs)
+        try again.close()
+    }
+
+    @Test func `a row of another program after the last one stops the journal`() throws {
+        let folder = Folder()
+        let file = try JournalFile.withGroup(folder)
+        try folder.sql(
+            "INSERT INTO journal (position, replica, log_index, term, type, checksum) VALUES (99, 9, 1, 1, 0, 0)")
+        var log = LogMaker()
+        #expect(journalError { try file.write(batch { $0.append(group1, log.increments(4)) }) }?.code == .corrupt)
+        #expect(try folder.rows("SELECT count(*) FROM journal") == ["1"])
+    }
+
+    @Test func `the note of the write-ahead log has the text that release 0.2 reads`() {
+        for (salt, frames) in [(0, 1), (10, 100), (UInt64.max, Int(Int32.max))] {
+            let check = Checksum.xxh64(Array("\(salt) \(frames)".utf8)) & 0xffff
+            #expect(WALNote(salt: salt, frames: frames).line == "wal \(salt) \(frames) \(check)")
+        }
+    }
+
     @Test func `every kind of payload comes back from the file with its checksum`() throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)
