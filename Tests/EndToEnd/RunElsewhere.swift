@@ -15,6 +15,6 @@ struct RunElsewhere {
         // Creates and builds a package, which takes minutes, so it is part of the long run.
         "holdfast init shop": Self(file: "tools/try-starter", words: "init shop --holdfast"),
         // Needs the machine for itself, and is run to measure new figures.
-        "tools/bench-peers --seconds 2": Self(file: "tools/bench-peers", words: "takes about a quarter of an hour"),
+        "tools/measure peers": Self(file: "tools/measure", words: "speed.peers"),
     ]
 }

@@ -1,122 +1,116 @@
-"""Child processes: started on loopback, ended by pid, and their CPU as /proc has it."""
+"""Child processes: started on loopback, ended by pid, and what they use according to /proc."""
 
+import collections
+import contextlib
 import os
+import pathlib
+import re
+import resource
 import signal
 import socket
 import subprocess
 import time
 
 TICKS = os.sysconf("SC_CLK_TCK")
+# By the start of a thread's name; the first match counts.
+THREADS = {"loop": "node loops", "journal-write": "journal writers", "journal-": "readers", "NIO-ELT-": "HTTP"}
 
 
 def free_ports(count):
-    """Ports that nobody listens on now."""
-    sockets = []
-    for _ in range(count):
-        listener = socket.socket()
-        listener.bind(("127.0.0.1", 0))
-        sockets.append(listener)
-    ports = [listener.getsockname()[1] for listener in sockets]
-    for listener in sockets:
-        listener.close()
-    return ports
-
-
-def wait_until(what, condition, seconds=30):
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if condition():
-            return
-        time.sleep(0.05)
-    raise RuntimeError(f"{what}: not within {seconds} s")
+    with contextlib.ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
 def accepts(port):
-    try:
-        socket.create_connection(("127.0.0.1", port), timeout=0.2).close()
-        return True
-    except OSError:
-        return False
+    with socket.socket() as connection:
+        return connection.connect_ex(("127.0.0.1", port)) == 0
 
 
-class Process:
+def wait_until(what, condition, pause=0.02):
+    end = time.monotonic() + 60
+    while not condition():
+        if time.monotonic() > end:
+            raise RuntimeError(f"waited a minute for {what}")
+        time.sleep(pause)
+
+
+def timed(work):
+    began = time.monotonic()
+    work()
+    return time.monotonic() - began
+
+
+def output_of(*arguments, timeout=300, **options):
+    words = list(map(str, arguments))
+    done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout, **options)
+    if done.returncode != 0:
+        raise RuntimeError(
+            f"{os.path.basename(words[0])} ended with {done.returncode}\n{done.stdout[-1000:]}{done.stderr[-2000:]}")
+    return done.stdout
+
+
+class Process(subprocess.Popen):
     """A server that this program has started, and only this program ends."""
 
     def __init__(self, arguments, log, **options):
         self.log = log
-        with open(log, "ab") as output:
-            self.child = subprocess.Popen(
-                arguments, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True, **options)
-
-    @property
-    def pid(self):
-        return self.child.pid
+        with open(log, "wb") as output:
+            super().__init__(list(map(str, arguments)), stdin=subprocess.DEVNULL, stdout=output, stderr=output,
+                             start_new_session=True, **options)
 
     def check(self):
-        if self.child.poll() is not None:
-            with open(self.log, errors="replace") as output:
-                raise RuntimeError(f"{self.child.args[0]} has ended:\n{output.read()[-2000:]}")
+        """Returns its output so far, or fails if it has ended."""
+        output = self.log.read_text(errors="replace")
+        if self.poll() is not None:
+            raise RuntimeError(f"{os.path.basename(self.args[0])} has ended\n{output[-2000:]}")
+        return output
 
     def stop(self, kind=signal.SIGTERM):
-        if self.child.poll() is None:
-            self.child.send_signal(kind)
-            try:
-                self.child.wait(20)
-            except subprocess.TimeoutExpired:
-                self.child.kill()
-                self.child.wait()
+        self.send_signal(kind)
+        try:
+            self.wait(20)
+        except subprocess.TimeoutExpired:
+            self.kill()
+            self.wait()
+
+    def figure(self, file, field):
+        return int(re.search(rf"^{field}:\s*(\d+)", pathlib.Path(f"/proc/{self.pid}/{file}").read_text(), re.M)[1])
 
 
-def _stat(pid):
-    """(parent, ticks of the process and of its children that have ended), or None."""
-    try:
-        with open(f"/proc/{pid}/stat") as file:
-            fields = file.read().rsplit(")", 1)[1].split()
-    except OSError:
-        return None
-    return int(fields[1]), sum(int(field) for field in fields[11:15])
+def _stats(folder):
+    """The name and the later fields of `stat`, for each process or thread in a folder of /proc."""
+    for number in filter(str.isdigit, os.listdir(folder)):
+        with contextlib.suppress(OSError):
+            name, _, fields = pathlib.Path(folder, number, "stat").read_text().partition("(")[2].rpartition(")")
+            yield name, fields.split()
 
 
-def cpu_seconds(processes):
-    """User and system time of the processes and of everything that they have started."""
-    stats = {}
-    for name in os.listdir("/proc"):
-        if name.isdigit() and (stat := _stat(name)):
-            stats[int(name)] = stat
-    children = {}
-    for pid, (parent, _) in stats.items():
-        children.setdefault(parent, []).append(pid)
-    total = 0
-    waiting = [process.pid for process in processes]
-    while waiting:
-        pid = waiting.pop()
-        if pid in stats:
-            total += stats[pid][1]
-            waiting += children.get(pid, [])
-    return total / TICKS
+def usage(processes, folder):
+    """Totals so far: processor seconds by (threads, mode), the machine's ticks, and flushes of the folder's disk."""
+    used = collections.Counter()
 
+    def add(threads, user, kernel):
+        used.update({(threads, "user"): int(user) / TICKS, (threads, "kernel"): int(kernel) / TICKS})
 
-def resident_bytes(process):
-    with open(f"/proc/{process.pid}/status") as file:
-        for line in file:
-            if line.startswith("VmRSS:"):
-                return int(line.split()[1]) * 1024
-    return 0
-
-
-def _io(process, field):
-    with open(f"/proc/{process.pid}/io") as file:
-        for line in file:
-            if line.startswith(field + ":"):
-                return int(line.split()[1])
-    return 0
-
-
-def written_bytes(process):
-    """What the process has handed to the disk."""
-    return _io(process, "write_bytes")
-
-
-def sent_bytes(process):
-    """What the process has written to files, sockets and pipes: at rest, what it has sent."""
-    return _io(process, "wchar")
+    pids = {str(process.pid) for process in processes}
+    for _, fields in _stats("/proc"):
+        # By parent or session: the servers and their children, with those that have ended.
+        if fields[1] in pids or fields[3] in pids:
+            add("servers", *fields[11:13])
+            add("servers", *fields[13:15])
+    for pid in pids:
+        threads = list(_stats(f"/proc/{pid}/task"))
+        # NIO only numbers its threads, and a node starts its loop before those for HTTP.
+        loop = min((name for name, _ in threads if name.startswith("NIO-ELT-")), default=None)
+        for name, fields in threads:
+            name = "loop" if name == loop else name
+            add(next((group for start, group in THREADS.items() if name.startswith(start)), None), *fields[11:13])
+    used["load", "user"], used["load", "kernel"] = resource.getrusage(resource.RUSAGE_CHILDREN)[:2]
+    ticks = list(map(int, pathlib.Path("/proc/stat").read_text().split()[1:9]))
+    used["ticks"], used["idle"] = sum(ticks), ticks[3] + ticks[4]
+    device = os.stat(folder).st_dev
+    # Only whole disks count flushes.
+    with contextlib.suppress(OSError, IndexError):
+        disk = pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+        used["flushes"] = int(disk.read_text().split()[15])
+    return used

@@ -1,81 +1,120 @@
-"""Medians, ratios, and the files in tools/bench/results."""
+"""Rounds, medians and ratios, and the files in tools/bench/results."""
 
+import collections
+import datetime
 import os
-import statistics
+import pathlib
+import platform
+import re
+import sys
+import time
+from statistics import median
 
-# (work, left, callers, right, callers, figure, least ratio). For times the ratio is right over left: more is better everywhere.
-RATIOS = [
-    ("increments", "Holdfast, 3 nodes", 64, "etcd, 3 nodes", 64, "per_second", 3),
-    ("increments", "Holdfast, 3 nodes", 256, "etcd, 3 nodes", 256, "per_second", 3),
-    ("increments", "Holdfast, 3 nodes", 64, "etcd, 3 nodes", 64, "p99", 1),
-    ("increments", "Holdfast, 3 nodes", 256, "etcd, 3 nodes", 256, "p99", 1),
-    ("increments", "Holdfast, 3 nodes", 1, "etcd, 3 nodes", 1, "p50", 1),
-    ("increments", "Holdfast, 1 node", 256, "PostgreSQL", 256, "per_second", 3),
-    ("increments", "Holdfast, 1 node", 256, "Redis, fsync always", 256, "per_second", 1),
-    ("increments", "Holdfast, 1 node", 256, "bare inserts, batches of 128", None, "per_second", 0.6),
-    ("reads", "Holdfast, 3 nodes", 256, "etcd, 3 nodes", 256, "per_second", 3),
-]
-FIGURES = {"per_second": "operations/s", "p50": "p50", "p99": "p99"}
+from processes import THREADS, output_of, usage
 
-
-def median(samples, figure):
-    return statistics.median(getattr(sample, figure) for sample in samples)
+FIGURES = "| work | measured | range of the rounds | goal |\n| --- | --- | --- | --- |\n"
+GROUPS = ["servers", *THREADS.values(), "load"]
+PROFILE = ["run", "operations/s", "range", "p50 ms", "p99 ms", *GROUPS, "idle %", "flushes per 1,000", "errors"]
+LEGEND = """Processor time is in µs per operation, user + kernel, for all nodes together. `servers` includes the four kinds of
+threads after it; `load` is the load generator. The idle share and the disk's flushes are those of the whole machine.
+"""
 
 
 def number(value):
-    if value >= 100:
-        return f"{value:,.0f}"
-    return f"{value:.1f}" if value >= 10 else f"{value:.2f}"
+    return f"{value:,.{0 if value >= 100 or value == 0 else 1 if value >= 10 else 2}f}"
 
 
-def figures_table(cells, systems, works, callers):
-    lines = [
-        "| work | callers | system | operations/s | p50 ms | p99 ms | CPU µs/op, system | client |",
-        "| --- | --- | --- | --- | --- | --- | --- | --- |",
-    ]
-    for work in works:
-        for count in callers:
-            for system in systems:
-                samples = cells.get((system, work, count))
-                if not samples:
-                    continue
-                values = [number(median(samples, figure)) for figure in (
-                    "per_second", "p50", "p99", "system_cpu", "client_cpu")]
-                failed = sum(sample.errors for sample in samples)
-                name = system + (f" ({failed} errors)" if failed else "")
-                lines.append("| " + " | ".join([work, str(count), name, *values]) + " |")
-    return lines
+def spread(values):
+    return f"{number(min(values))} to {number(max(values))}" if len(values) > 1 else ""
 
 
-def limits_table(limits):
-    lines = [
-        "| bare limit | operations/s | flush p50 ms | flush p99 ms | CPU µs/op |",
-        "| --- | --- | --- | --- | --- |",
-    ]
-    for name, samples in limits.items():
-        values = [number(median(samples, figure)) for figure in ("per_second", "p50", "p99", "system_cpu")]
-        lines.append("| " + " | ".join([name, *values]) + " |")
-    return lines
+def row(*cells):
+    return "| " + " | ".join(cells) + " |\n"
 
 
-def ratios_table(cells, limits):
-    lines = ["| work | against | figure | ratio | must be |", "| --- | --- | --- | --- | --- |"]
-    for work, left, left_callers, right, right_callers, figure, least in RATIOS:
-        ours = cells.get((left, work, left_callers))
-        theirs = cells.get((right, work, right_callers)) if right_callers else limits.get(right)
-        if not ours or not theirs:
-            continue
-        ratio = median(ours, figure) / median(theirs, figure)
-        if figure != "per_second":
-            ratio = 1 / ratio
-        verdict = "" if ratio >= least else ", **missed**"
-        callers = f", {left_callers} caller{'s' if left_callers > 1 else ''}"
-        lines.append(f"| {left}, {work}{callers} | {right} | {FIGURES[figure]} | {ratio:.2f}{verdict} | {least} |")
-    return lines
+class Run:
+    """One part's options, and what it has measured."""
+
+    def __init__(self, name, options, programs, folder):
+        self.name, self.options, self.programs, self.folder = name, options, programs, folder
+        self.seconds = options.seconds
+        self.rounds = range(options.rounds)
+        self.began = time.monotonic()
+        self.samples = collections.defaultdict(list)
+        self.rows = []
+
+    def size(self, count):
+        return count // 500 if self.options.quick else count
+
+    def alternating(self, *cases):
+        """A, B, C; B, C, A; and so on, so that a change of the machine's speed affects all cases."""
+        return [cases[(turn + place) % len(cases)] for turn in self.rounds for place in range(len(cases))]
+
+    def measure(self, name, system, work):
+        """Keeps the Sample that `work` returns, with what the system used meanwhile."""
+        before = usage(system.processes, self.folder)
+        sample = work()
+        sample.used = usage(system.processes, self.folder) - before
+        for process in system.processes:
+            process.check()
+        self.samples[name].append(sample)
+        print(f"{self.name}, {time.monotonic() - self.began:.0f} s: {name}: {sample.rate:,.0f}/s", file=sys.stderr)
+        return sample
+
+    def values(self, name, field="rate"):
+        return [getattr(sample, field) for sample in self.samples[name]]
+
+    def note(self, work, text):
+        self.rows.append(row(work, text, "", ""))
+
+    def figure(self, work, values, goal=""):
+        self.rows.append(row(work, number(median(values)), spread(values), goal))
+
+    def ratio(self, work, ours, theirs, goal="", field="rate"):
+        """The median of the ratios within each round."""
+        if errors := sum(self.values(ours, "errors") + self.values(theirs, "errors")):
+            work += f" ({errors:,} errors)"
+        self.figure(work, [a / b for a, b in zip(self.values(ours, field), self.values(theirs, field))], goal)
+
+    def profile(self, name):
+        samples = self.samples[name]
+
+        def each(key, factor=1e6):
+            return median(factor * sample.used[key] / max(1, sample.operations) for sample in samples)
+
+        def known(values):
+            return number(median(values)) if any(values) else ""
+
+        times = [(each((group, "user")), each((group, "kernel"))) for group in GROUPS]
+        return row(
+            name, known(self.values(name)), spread(self.values(name)), known(self.values(name, "p50")),
+            known(self.values(name, "p99")), *[f"{a:.1f} + {b:.1f}" if a + b else "" for a, b in times],
+            known([100 * sample.used["idle"] / max(1, sample.used["ticks"]) for sample in samples]),
+            known([each("flushes", 1e3)]), str(sum(self.values(name, "errors"))))
+
+    def text(self):
+        model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
+        text = (
+            f"`tools/measure {self.name} --rounds {len(self.rounds)} --seconds {self.seconds}` took "
+            f"{time.monotonic() - self.began:.0f} s on {datetime.date.today()}, with Holdfast "
+            f"{output_of(self.programs / 'holdfast', '--version').strip()}.\n"
+            f"{os.cpu_count()} × {model[1] if model else platform.machine()}, "
+            f"{os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') / 2**30:.0f} GiB, Linux {platform.release()}, "
+            f"{output_of('findmnt', '-no', 'FSTYPE', '-T', self.folder).strip()}.\n\n{FIGURES}{''.join(self.rows)}")
+        if profiles := [self.profile(name) for name, samples in self.samples.items() if samples]:
+            text += f"\n{LEGEND}\n{row(*PROFILE)}{row(*['---'] * len(PROFILE))}{''.join(profiles)}"
+        return text
 
 
-def save(name, lines):
-    """Writes the tables of one benchmark to tools/bench/results, where `git diff` compares them with the last run."""
-    path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "results", f"{name}.txt")
-    with open(path, "w", encoding="utf-8") as file:
-        file.write("\n".join(lines).strip("\n") + "\n")
+def summary(texts):
+    """The figures of several parts in one table, those with a goal first."""
+    rows = [line + "\n" for text in texts for line in text.partition(FIGURES)[2].partition("\n\n")[0].splitlines()]
+    return FIGURES + "".join(sorted(rows, key=lambda line: line.endswith("|  |\n")))
+
+
+def store(name, text, parts):
+    folder = pathlib.Path(__file__).parent / "results"
+    folder.mkdir(exist_ok=True)
+    (folder / f"{name}.txt").write_text(text)
+    files = [folder / f"{part}.txt" for part in parts]
+    (folder / "summary.txt").write_text(summary(file.read_text() for file in files if file.exists()))

@@ -1,268 +1,260 @@
-"""The systems under test. Each starts on loopback in a folder of its own, runs a load, and stops."""
+"""The systems under test. Within a `with`, each runs on loopback in a folder of its own."""
 
+import collections
+import contextlib
+import dataclasses
+import http.client
+import json
 import os
-import pwd
+import pathlib
 import re
 import shutil
-import time
+import signal
+import sqlite3
+import tempfile
 
-import load
-from processes import Process, accepts, free_ports, wait_until
+from processes import Process, accepts, free_ports, output_of, wait_until
 
 KEYS = 1000
+HERE = pathlib.Path(__file__).parent
+ETCD_LOAD = HERE.parents[1] / ".build/bench/load"
+VALKEY = HERE.parents[1] / ".build/bench/valkey/bin/valkey-server"
+DEPOSIT = ("account", "deposit", '{"cents":1}')
+
+
+def order(milliseconds):
+    """A command that sets a timer."""
+    return "order", "place", json.dumps(
+        {"items": [{"sku": "tea", "quantity": 1, "cents": 1}], "expiresAfterMilliseconds": milliseconds})
+
+
+def percentiles(values):
+    """p50 and p99."""
+    values = sorted(values)
+    return [values[len(values) * percent // 100] if values else float("nan") for percent in (50, 99)]
+
+
+@dataclasses.dataclass
+class Sample:
+    operations: int
+    rate: float
+    p50: float = 0
+    p99: float = 0
+    errors: int = 0
+    used: collections.Counter = dataclasses.field(default_factory=collections.Counter)
+
+    @property
+    def cpu(self):
+        """The servers' processor seconds per operation."""
+        return (self.used["servers", "user"] + self.used["servers", "kernel"]) / self.operations
+
+    @staticmethod
+    def of(found):
+        errors = found.get("errors", 0)
+        return Sample(
+            found.get("operations", 0), found["operations_per_second"], found["p50_milliseconds"],
+            found["p99_milliseconds"], errors if isinstance(errors, int) else sum(errors.values()))
 
 
 class System:
-    """`name` is what the table shows; `processes` are all that its CPU is counted of."""
+    def __init__(self, run, name):
+        self.run, self.name, self.processes = run, name, []
 
-    def __init__(self, folder, tools):
-        self.folder = folder
-        self.tools = tools
-        self.processes = []
+    def __enter__(self):
+        self.folder = pathlib.Path(tempfile.mkdtemp(dir=self.run.folder))
+        try:
+            self.start()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
 
-    def log(self, name):
-        return os.path.join(self.folder, name + ".log")
+    def __exit__(self, *_):
+        self.discard()
+        shutil.rmtree(self.folder)
 
-    def prepare(self, work, callers):
-        """Before a run that is measured: what is no part of it."""
+    def spawn(self, *arguments, **options):
+        self.processes.append(Process(arguments, self.folder / f"{len(self.processes)}.log", **options))
 
-    def spawn(self, name, arguments, **options):
-        process = Process(arguments, self.log(name), **options)
-        self.processes.append(process)
-        return process
+    def stop(self, kind=signal.SIGTERM):
+        while self.processes:
+            self.processes.pop().stop(kind)
 
-    def stop(self):
-        for process in self.processes:
-            process.stop()
-        self.processes = []
+    def discard(self):
+        """Stops without waiting for handovers and checkpoints."""
+        self.stop(signal.SIGKILL)
+
+    def measure(self, name, callers=256, seconds=None, **work):
+        return self.run.measure(name, self, lambda: self.load(callers, seconds or self.run.seconds, **work))
 
 
 class Etcd(System):
-    def __init__(self, folder, tools, nodes):
-        super().__init__(folder, tools)
+    def __init__(self, run, nodes):
+        super().__init__(run, f"etcd {output_of('etcd', '--version').split()[2]} × {nodes}")
         self.nodes = nodes
-        self.name = f"etcd, {nodes} node{'s' if nodes > 1 else ''}"
-
-    @staticmethod
-    def version():
-        return load.output_of(["etcd", "--version"]).splitlines()[0].replace("Version: ", "")
 
     def start(self):
         ports = free_ports(2 * self.nodes)
-        clients, peers = ports[: self.nodes], ports[self.nodes :]
-        cluster = ",".join(f"n{i}=http://127.0.0.1:{port}" for i, port in enumerate(peers))
-        for i in range(self.nodes):
-            client, peer = f"http://127.0.0.1:{clients[i]}", f"http://127.0.0.1:{peers[i]}"
-            self.spawn(f"etcd-{i}", [
-                "etcd", "--name", f"n{i}", "--data-dir", os.path.join(self.folder, f"etcd-{i}"),
-                "--listen-client-urls", client, "--advertise-client-urls", client,
-                "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                "--initial-cluster", cluster, "--initial-cluster-state", "new", "--initial-cluster-token", self.folder,
-                "--logger", "zap", "--log-level", "error",
-            ])
-        self.endpoints = ",".join(f"127.0.0.1:{port}" for port in clients)
-        for port in clients:
-            wait_until("etcd", lambda port=port: accepts(port))
-        # Accepting is not yet serving: a first put needs a leader.
-        wait_until("etcd's first put", lambda: self.run(load.WORKS[0], 1, 0.1).operations > 0)
+        urls = [f"http://127.0.0.1:{port}" for port in ports]
+        cluster = ",".join(f"n{i}={peer}" for i, peer in enumerate(urls[self.nodes:]))
+        for i, (client, peer) in enumerate(zip(urls, urls[self.nodes:])):
+            self.spawn(
+                "etcd", "--name", f"n{i}", "--data-dir", self.folder / str(i), "--listen-client-urls", client,
+                "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error")
+        self.endpoints = ",".join(f"127.0.0.1:{port}" for port in ports[:self.nodes])
+        wait_until("etcd's first put", lambda: all(map(accepts, ports)) and self.load(1, 0.1).operations)
 
-    def run(self, work, callers, seconds):
-        return load.sample_of_json(load.output_of([
-            self.tools.generator, "-system", "etcd", "-endpoints", self.endpoints, "-callers", str(callers),
-            "-keys", str(KEYS), "-seconds", str(seconds), "-reads", str(work.reads),
-        ]))
+    def load(self, callers, seconds, reads=0):
+        return Sample.of(json.loads(output_of(
+            ETCD_LOAD, "-endpoints", self.endpoints, "-callers", callers, "-keys", KEYS, "-seconds", seconds,
+            "-reads", reads)))
 
 
 class Redis(System):
-    name = "Redis, fsync always"
+    """Redis or Valkey."""
 
-    def __init__(self, folder, tools):
-        super().__init__(folder, tools)
-        self.rates = {}
-
-    @staticmethod
-    def version():
-        return "Redis " + re.search(r"v=(\S+)", load.output_of(["redis-server", "--version"])).group(1)
+    def __init__(self, run, program):
+        super().__init__(run, " ".join(re.match(r"(\w+) server v=(\S+)", output_of(program, "--version")).groups()))
+        self.program = program
 
     def start(self):
         (self.port,) = free_ports(1)
-        self.spawn("redis", [
-            "redis-server", "--bind", "127.0.0.1", "--port", str(self.port), "--dir", self.folder, "--save", "",
-            "--appendonly", "yes", "--appendfsync", "always", "--daemonize", "no",
-        ])
-        wait_until("redis", lambda: accepts(self.port))
+        self.spawn(
+            self.program, "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, "--save", "",
+            "--appendonly", "yes", "--appendfsync", "always")
+        wait_until(self.name, lambda: accepts(self.port))
 
-    def run(self, work, callers, seconds):
-        # redis-benchmark sends one command only: a mix comes from our own generator.
-        if 0 < work.reads < 100:
-            return load.sample_of_json(load.output_of([
-                self.tools.generator, "-system", "redis", "-endpoints", f"127.0.0.1:{self.port}",
-                "-callers", str(callers), "-keys", str(KEYS), "-seconds", str(seconds), "-reads", str(work.reads),
-            ]))
-        rate = self.rates.get((work.name, callers), 10_000)
-        sample = self.benchmark(work, callers, int(max(1_000, rate * seconds)))
-        self.rates[(work.name, callers)] = sample.per_second
-        return sample
-
-    def prepare(self, work, callers):
+    def measure(self, name, callers=256, **work):
         # redis-benchmark takes a number of requests, not of seconds.
-        if work.reads in (0, 100) and (work.name, callers) not in self.rates:
-            self.run(work, callers, 0.2)
+        rate = self.load(callers, 1, rate=50_000 if "pipeline" in work else 200 + 30 * callers, **work).rate
+        return super().measure(name, callers, rate=rate, **work)
 
-    def benchmark(self, work, callers, requests):
-        command = "GET" if work.reads else "INCR"
-        began = time.monotonic()
-        text = load.output_of([
-            "redis-benchmark", "-h", "127.0.0.1", "-p", str(self.port), "-c", str(callers), "-n", str(requests),
-            "-r", str(KEYS), "--precision", "3", "--csv", command, "bench-__rand_int__",
-        ])
-        elapsed = time.monotonic() - began
-        header, values = [
-            [field.strip('"') for field in line.split(",")] for line in text.strip().splitlines()[-2:]]
-        found = dict(zip(header, values))
-        return load.Sample(
-            requests, float(found.get("rps", requests / elapsed)), float(found["p50_latency_ms"]),
-            float(found["p99_latency_ms"]))
+    def load(self, callers, seconds, reads=0, pipeline=1, rate=10_000):
+        requests = int(rate * seconds)
+        text = output_of(
+            "redis-benchmark", "-h", "127.0.0.1", "-p", self.port, "-c", callers // pipeline, "-P", pipeline,
+            "-n", requests, "-r", KEYS, "--precision", 3, "--csv", "GET" if reads else "INCR", "bench-__rand_int__")
+        found = dict(zip(*[line.replace('"', "").split(",") for line in text.strip().splitlines()[-2:]]))
+        return Sample(requests, *[float(found[key]) for key in ("rps", "p50_latency_ms", "p99_latency_ms")])
 
 
 class Postgres(System):
-    name = "PostgreSQL"
-    # pgbench opens its connections again for every run, and each is a process with caches to fill: what is answered in this time
-    # does not count.
+    # pgbench opens its connections again for every run, and each is a process with caches to fill.
     WARM_UP_SECONDS = 2
 
-    def __init__(self, folder, tools):
-        super().__init__(folder, tools)
-        self.bin = tools.postgres_bin
-        # PostgreSQL refuses to run as root.
-        self.user = "postgres" if os.geteuid() == 0 else None
-
-    @staticmethod
-    def version_of(binary):
-        return "PostgreSQL " + load.output_of([binary + "/postgres", "--version"]).split()[2]
+    def __init__(self, run):
+        self.bin = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
+        super().__init__(run, "PostgreSQL " + output_of(self.bin / "postgres", "--version").split()[2])
 
     def start(self):
-        (self.port,) = free_ports(1)
-        data = os.path.join(self.folder, "postgres")
-        os.makedirs(data, mode=0o700)
-        if self.user:
-            account = pwd.getpwnam(self.user)
-            os.chown(data, account.pw_uid, account.pw_gid)
-        options = {"user": self.user, "group": self.user, "extra_groups": []} if self.user else {}
-        load.output_of(
-            [self.bin + "/initdb", "-D", data, "-A", "trust", "-U", "bench", "--no-sync", "-E", "UTF8", "--locale", "C"],
-            cwd=data, **options)
-        self.spawn("postgres", [
-            self.bin + "/postgres", "-D", data, "-c", "listen_addresses=127.0.0.1", "-p", str(self.port),
-            "-c", "unix_socket_directories=", "-c", "max_connections=300", "-c", "synchronous_commit=on", "-c", "fsync=on",
-        ], cwd=data, **options)
-        wait_until("postgres", lambda: accepts(self.port))
-        wait_until("postgres's tables", self.make_tables)
+        (port,) = free_ports(1)
+        self.address = f"host=127.0.0.1 port={port} user=bench dbname=postgres"
+        options = {"cwd": self.folder}
+        # PostgreSQL refuses to run as root.
+        if os.geteuid() == 0:
+            shutil.chown(self.folder, "postgres")
+            options.update(user="postgres", group="postgres", extra_groups=[])
+        output_of(self.bin / "initdb", *"-D data -A trust -U bench --no-sync -E UTF8 --locale C".split(), **options)
+        self.spawn(
+            self.bin / "postgres", "-D", "data", "-h", "127.0.0.1", "-p", port, "-k", "", "-c", "max_connections=300",
+            "-c", "synchronous_commit=on", "-c", "fsync=on", **options)
+        wait_until(self.name, lambda: "ready to accept connections" in self.processes[0].check())
+        output_of(self.bin / "psql", self.address, "-c", f"""
+            CREATE TABLE counters (id int PRIMARY KEY, value bigint NOT NULL, revision bigint NOT NULL);
+            CREATE TABLE events (
+              position bigserial PRIMARY KEY, counter int NOT NULL, revision bigint NOT NULL, event text NOT NULL,
+              recorded_at timestamptz NOT NULL DEFAULT now());
+            INSERT INTO counters SELECT i, 0, 0 FROM generate_series(1, {KEYS}) AS i;""")
 
-    def make_tables(self):
-        try:
-            load.output_of(["psql", *self.address(), "-v", "ON_ERROR_STOP=1", "-q", "-c", f"""
-                CREATE TABLE counters (id int PRIMARY KEY, value bigint NOT NULL, revision bigint NOT NULL);
-                CREATE TABLE events (
-                  position bigserial PRIMARY KEY, counter int NOT NULL, revision bigint NOT NULL, event text NOT NULL,
-                  recorded_at timestamptz NOT NULL DEFAULT now());
-                INSERT INTO counters SELECT i, 0, 0 FROM generate_series(1, {KEYS}) AS i;"""])
-            return True
-        except RuntimeError:
-            return False
+    def discard(self):
+        # SIGKILL would leave its children and shared memory behind.
+        self.stop(signal.SIGQUIT)
 
-    def address(self):
-        return ["-h", "127.0.0.1", "-p", str(self.port), "-U", "bench", "postgres"]
-
-    def run(self, work, callers, seconds):
-        return self.run_scripts({"increment": 100 - work.reads, "read": work.reads}, callers, seconds)
-
-    def run_scripts(self, weights, callers, seconds):
-        """`weights`: how many of a hundred transactions come from which script of the folder postgres."""
-        prefix = os.path.join(self.folder, "pgbench")
-        here = os.path.dirname(os.path.abspath(__file__))
-        scripts = [word for name, weight in weights.items() if weight for word in ("-f", f"{here}/postgres/{name}.sql@{weight}")]
-        load.output_of([
-            self.bin + "/pgbench", "-n", "-M", "prepared", *scripts, "-D", f"keys={KEYS}", "-c", str(callers),
-            "-j", str(min(2, callers)), "-T", str(round(seconds) + self.WARM_UP_SECONDS), "-l", f"--log-prefix={prefix}", *self.address(),
-        ])
-        # Every transaction is logged: its time in microseconds, and when it ended.
+    def load(self, callers, seconds, reads=0, script="increment"):
+        output_of(
+            self.bin / "pgbench", "-n", "-M", "prepared", "-f", HERE / f"postgres/{'read' if reads else script}.sql",
+            "-D", f"keys={KEYS}", "-c", callers, "-j", min(2, callers), "-T", seconds + self.WARM_UP_SECONDS, "-l",
+            self.address, cwd=self.folder)
+        # When each transaction ended, and its milliseconds.
         found = []
-        for name in os.listdir(self.folder):
-            if name.startswith("pgbench."):
-                with open(os.path.join(self.folder, name)) as file:
-                    for line in file:
-                        fields = line.split()
-                        found.append((int(fields[4]) + int(fields[5]) / 1e6, int(fields[2])))
-                os.remove(os.path.join(self.folder, name))
-        start = min(found, default=(0, 0))[0] + self.WARM_UP_SECONDS
-        times = sorted(time for end, time in found if end >= start)
+        for log in self.folder.glob("pgbench_log.*"):
+            lines = map(str.split, log.read_text().splitlines())
+            found += [(int(line[4]) + int(line[5]) / 1e6, int(line[2]) / 1e3) for line in lines]
+            log.unlink()
+        start = min(found, default=[0])[0] + (0 if self.run.options.quick else self.WARM_UP_SECONDS)
+        times = [time for end, time in found if end > start]
         if not times:
-            raise RuntimeError(f"PostgreSQL answered {len(found)} transactions in {seconds} s; give it more --seconds")
-        elapsed = max(found)[0] - start
-        return load.Sample(
-            len(found), len(times) / elapsed, load.percentile(times, 0.5) / 1000, load.percentile(times, 0.99) / 1000)
+            raise RuntimeError("PostgreSQL answered nothing after its warm-up; give it more --seconds")
+        return Sample(len(found), len(times) / (max(found)[0] - start), *percentiles(times))
 
 
 class Holdfast(System):
-    def __init__(self, folder, tools, nodes):
-        super().__init__(folder, tools)
-        self.nodes = nodes
-        self.name = f"Holdfast, {nodes} node{'s' if nodes > 1 else ''}"
+    def __init__(self, run, nodes, shards=None, program="holdfast", has_http=False, environment=None):
+        super().__init__(run, f"Holdfast × {nodes}")
+        self.nodes, self.shards, self.has_http = nodes, shards, has_http
+        self.program = run.programs / program
+        self.environment = os.environ | (environment or {})
+
+    def start(self):
+        self.data = self.folder / "0"
         self.ports = []
+        for _ in range(self.nodes):
+            self.start_node()
+        self.command("cluster", "wait", self.nodes, "--settled", "--timeout", 120)
 
-    @staticmethod
-    def version_of(binary):
-        return "Holdfast " + load.output_of([binary, "--version"]).strip()
+    def start_node(self):
+        """Starts the first node that is not running."""
+        number = len(self.processes)
+        if number == len(self.ports):
+            self.ports.append(free_ports(2))
+        port, http_port = self.ports[number]
+        self.spawn(
+            self.program, "node", "--data", self.folder / str(number), "--listen", f"127.0.0.1:{port}",
+            "--log-level", "warning", *(["--seed", f"127.0.0.1:{self.ports[0][0]}"] if number else []),
+            *(["--shards", self.shards] if self.shards else []),
+            *(["--http", f"127.0.0.1:{http_port}"] if self.has_http else []), env=self.environment)
+        wait_until("a node's `ready`", lambda: "ready" in self.processes[number].check().splitlines())
 
-    def data(self, number):
-        return os.path.join(self.folder, f"holdfast-{number}")
+    def command(self, *arguments):
+        return output_of(self.program, *arguments, "--connect", ",".join(f"127.0.0.1:{port}" for port, _ in self.ports))
 
-    def start(self, shards=None):
-        self.ports = free_ports(self.nodes)
-        self.addresses = ",".join(f"127.0.0.1:{port}" for port in self.ports)
-        for number in range(self.nodes):
-            self.start_node(number, shards)
-        self.wait()
+    def load(self, callers, seconds, reads=0, keys=KEYS, send=(), once=False):
+        """`send`: kind, command and payload, in place of an increment. `once`: ends after one for each key."""
+        sample = Sample.of(json.loads(self.command(
+            "bench", "--json", "--callers", callers, "--entities", keys, "--seconds", 3600 if once else seconds,
+            "--reads", reads, *[word for pair in zip(["--kind", "--command", "--payload"], send) for word in pair],
+            *(["--once"] if once else []))))
+        if once and sample.errors:
+            raise RuntimeError(f"{sample.errors:,} of {keys:,} commands failed")
+        return sample
 
-    def wait(self, seconds=60):
-        load.output_of([
-            self.tools.holdfast, "cluster", "wait", str(self.nodes), "--settled", "--timeout", str(seconds),
-            "--connect", self.addresses,
-        ])
+    def touch(self, keys, send=(), callers=256):
+        return self.load(callers, None, keys=keys, send=send, once=True)
 
-    def start_node(self, number, shards=None, until_ready=True):
-        """Returns the process and the seconds until it served."""
-        began = time.monotonic()
-        log = self.log(f"holdfast-{number}")
-        if os.path.exists(log):
-            os.remove(log)
-        process = self.spawn(f"holdfast-{number}", [
-            self.tools.holdfast, "node", "--data", self.data(number), "--listen", f"127.0.0.1:{self.ports[number]}",
-            "--log-level", "warning",
-            *(["--seed", f"127.0.0.1:{self.ports[0]}"] if number else []), *(["--shards", str(shards)] if shards else []),
-        ])
+    def fill(self, events, keys=KEYS):
+        """Adds at least so many events, and returns their number."""
+        count, seconds = 0, 0.5
+        while count < events:
+            sample = self.load(1024, round(seconds, 1), keys=keys)
+            count += sample.operations
+            seconds = min(30, 0.5 + (events - count) / sample.rate)
+        return count
 
-        def is_ready():
-            process.check()
-            with open(log, errors="replace") as file:
-                return any(line.strip() == "ready" for line in file)
+    def query(self, sql, node=0):
+        with contextlib.closing(sqlite3.connect(f"file:{self.folder}/{node}/journal.db?mode=ro", uri=True)) as journal:
+            return journal.execute(sql).fetchall()
 
-        if until_ready:
-            wait_until("a node's `ready`", is_ready, 120)
-        return process, time.monotonic() - began
+    def connection(self, node=0):
+        return contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports[node][1], timeout=30))
 
-    def run(self, work, callers, seconds, keys=KEYS, first=0, extra=()):
-        return load.sample_of_json(load.output_of([
-            self.tools.holdfast, "bench", "--json", "--connect", self.addresses, "--callers", str(callers),
-            "--entities", str(keys), "--seconds", str(seconds), "--reads", str(work.reads), *extra,
-        ]))
+    def get(self, path, node=0):
+        with self.connection(node) as connection:
+            connection.request("GET", path)
+            return connection.getresponse().read().decode()
 
+    def disk_bytes(self):
+        return sum(file.stat().st_size for file in self.data.iterdir())
 
-def fresh(folder):
-    """An empty folder in place of what was there."""
-    shutil.rmtree(folder, ignore_errors=True)
-    os.makedirs(folder)
-    # PostgreSQL's account has to reach its own folder below.
-    os.chmod(folder, 0o755)
-    return folder
+    def mebibytes(self, field="VmRSS"):
+        return self.processes[0].figure("status", field) / 1024

@@ -1,7 +1,7 @@
 import Foundation
 import HoldfastJournal
 
-/// Measures the disk and SQLite without a node, for tools/bench-peers. Prints pairs of name and figures as JSON.
+/// Measures the disk and SQLite without a node, for tools/measure. Prints pairs of name and figures as JSON.
 @main struct BenchLimits {
     static func main() {
         do { try run() } catch {

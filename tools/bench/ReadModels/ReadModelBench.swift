@@ -8,7 +8,7 @@ import HoldfastReadModels
 /// batches.
 ///
 /// `ReadModelBench EVENTS [ADDRESS]`: one node in this process, 10 shards, 10,000 counters; with the address of a
-/// PostgreSQL there as well. For tools/bench-read-models.
+/// PostgreSQL there as well. For tools/measure.
 @main
 struct ReadModelBench {
     static func main() async throws {

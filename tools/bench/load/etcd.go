@@ -15,7 +15,7 @@ type etcdSession struct {
 
 // The callers share `connections` clients, each of which has every endpoint. Holdfast's client sends to the owner; etcd's spreads its
 // requests over the nodes, as it does by default.
-func dialEtcd(endpoints []string, callers, connections int) ([]session, error) {
+func dialEtcd(endpoints []string, callers, connections int) ([]*etcdSession, error) {
 	if connections > callers {
 		connections = callers
 	}
@@ -29,7 +29,7 @@ func dialEtcd(endpoints []string, callers, connections int) ([]session, error) {
 		}
 		clients[i] = client
 	}
-	sessions := make([]session, callers)
+	sessions := make([]*etcdSession, callers)
 	for i := range sessions {
 		sessions[i] = &etcdSession{client: clients[i%connections], value: "123456"}
 	}

@@ -1,7 +1,7 @@
-// A closed loop of callers over one system, as `holdfast bench` is over Holdfast: every caller sends its next request when the last one
+// A closed loop of callers over etcd, as `holdfast bench` is over Holdfast: every caller sends its next request when the last one
 // is answered. Prints one JSON object with the keys of `holdfast bench --json`.
 //
-// Built by tools/bench-peers with Debian's golang-etcd-server-dev.
+// Built by tools/measure with Debian's golang-etcd-server-dev.
 package main
 
 import (
@@ -15,12 +15,6 @@ import (
 	"time"
 )
 
-// A caller's way to the system. Used by one goroutine at a time.
-type session interface {
-	increment(key int) error
-	read(key int) error
-}
-
 type result struct {
 	Operations int     `json:"operations"`
 	Seconds    float64 `json:"seconds"`
@@ -31,16 +25,15 @@ type result struct {
 }
 
 func main() {
-	system := flag.String("system", "", "etcd or redis")
 	endpoints := flag.String("endpoints", "", "host:port of every node, by commas")
 	callers := flag.Int("callers", 64, "requests under way at a time")
-	connections := flag.Int("connections", 8, "etcd: connections that the callers share")
+	connections := flag.Int("connections", 8, "connections that the callers share")
 	keys := flag.Int("keys", 1000, "counters")
 	seconds := flag.Float64("seconds", 5, "how long")
 	reads := flag.Int("reads", 0, "reads in a hundred requests")
 	flag.Parse()
 
-	sessions, err := dial(*system, strings.Split(*endpoints, ","), *callers, *connections)
+	sessions, err := dialEtcd(strings.Split(*endpoints, ","), *callers, *connections)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -49,17 +42,7 @@ func main() {
 	fmt.Println(string(output))
 }
 
-func dial(system string, endpoints []string, callers, connections int) ([]session, error) {
-	switch system {
-	case "etcd":
-		return dialEtcd(endpoints, callers, connections)
-	case "redis":
-		return dialRedis(endpoints[0], callers)
-	}
-	return nil, fmt.Errorf("no system %q", system)
-}
-
-func run(sessions []session, keys, reads int, duration time.Duration) result {
+func run(sessions []*etcdSession, keys, reads int, duration time.Duration) result {
 	latencies := make([]*histogram, len(sessions))
 	errors := make([]int, len(sessions))
 	var group sync.WaitGroup
