@@ -34,6 +34,19 @@ import Testing
         #expect(follower.deadline == .distantFuture)
     }
 
+    @Test("An append replaces the heartbeat only if every peer has acknowledged the earlier ones") func busy() {
+        let leader = Subject(1, of: [1, 2, 3])
+        leader.lead()
+        leader.settle(with: [2, 3])
+        leader.propose("a")
+        leader.replicate(at(2_050))
+        #expect(leader.deadline == at(2_150))
+        leader.settle(with: [2], at(2_060))
+        leader.propose("b")
+        leader.replicate(at(2_070))
+        #expect(leader.deadline == at(2_150))
+    }
+
     @Test("No rest while anything is pending") func noRest() {
         func rests(_ body: (Subject) -> Void) -> Bool {
             let leader = Subject(1, of: [1, 2, 3])

@@ -40,15 +40,17 @@ struct Disk {
     /// Begins to write the batch, unless one is under way or nothing is to be written.
     mutating func begin(now: Instant) -> WriteBatch? {
         guard current == nil, !batch.isEmpty else { return nil }
-        defer { (batch, after) = (WriteBatch(), AfterWrite()) }
-        (current, writingSince) = (after, now)
-        return batch
+        (current, writingSince) = (exchange(&after, with: AfterWrite()), now)
+        // The next batch will be of about the same size.
+        let count = batch.operations.count
+        after.marks.reserveCapacity(count)
+        return exchange(&batch, with: WriteBatch(reserving: count))
     }
 
     /// The batch under way is durable. Returns what waited for it.
     mutating func completed() -> AfterWrite {
-        guard let done = current else { preconditionFailure("no batch is under way") }
-        (current, writingSince) = (nil, nil)
+        guard let done = current.take() else { preconditionFailure("no batch is under way") }
+        writingSince = nil
         return done
     }
 

@@ -49,6 +49,8 @@ public final class Engine {
 
     @exclusivity(unchecked) var outputs = EngineOutputs()
     @exclusivity(unchecked) var due = DueWork()
+    /// Every step of a group borrows this array for its messages, so that it stays in the processor's cache.
+    @exclusivity(unchecked) var stepMessages: [Outputs.Addressed] = []
     @exclusivity(unchecked) var disk: Disk
     @exclusivity(unchecked) var peers = Peers()
     @exclusivity(unchecked) var clients = Clients()
@@ -60,6 +62,8 @@ public final class Engine {
     var quarantine = Quarantine()
     var problemList = ProblemList()
     var consumers = ConsumerPositions()
+    /// The last replica whose comparison began here. A node compares one shard at a time.
+    var comparedGroup: GroupID?
     var migrationBudget = MigrationBudget()
     var memoryBudget = MemoryBudget()
     private(set) var isStopping = false
@@ -121,10 +125,10 @@ public final class Engine {
     var time: WallTime { clock.time }
 
     var replicas: [Replica] { groups.all }
-    /// The replicas that this tick visits, sorted by group.
-    var activeReplicas: [Replica] { groups.all }
+    /// The replicas that a tick visits; see `Groups`.
+    var activeReplicas: [Replica] { isStopping ? groups.all : groups.active }
     /// Makes the next tick visit the replica.
-    func keepActive(_ replica: Replica) {}
+    func keepActive(_ replica: Replica) { groups.keepActive(replica) }
     var directoryReplica: Replica? { groups.directory }
     func replica(_ group: GroupID) -> Replica? { groups[group] }
 
@@ -133,7 +137,9 @@ public final class Engine {
 
     /// The format that every member can read, by the committed directory: nothing newer is written or sent. See
     /// `FormatVersion`.
-    public var formatFloor: UInt32 { max(directory?.formatFloor ?? 0, FormatVersion.oldest) }
+    public var formatFloor: UInt32 {
+        max(directoryReplica?.directory?.committed.formatFloor ?? 0, FormatVersion.oldest)
+    }
 
     func notice(
         _ message: String, group: GroupID? = nil, term: Term? = nil, node: NodeID? = nil, detail: String? = nil,
@@ -249,25 +255,21 @@ extension Engine {
             resume()
         }
         hasTicked = true
-        for replica in replicas where replica.raft.deadline <= now {
-            step(replica) { raft, outputs in raft.tick(now: now, into: &outputs) }
+        let swept = groups.sweep()
+        for replica in activeReplicas {
+            if !replica.raft.isQuiescent, replica.readRaft({ $0.deadline }) <= now {
+                step(replica) { raft, outputs in raft.tick(now: now, into: &outputs) }
+            }
+            campaignIfNewborn(replica)
         }
-        campaignForNewborn()
         watchPeers()
-        watchMajorities()
         watchDisk()
-        expireFences()
         expireRequests()
         resumeCopies(after: gap)
         advanceSendings()
-        for replica in replicas {
-            // It has waited for the cluster's migration.
-            if replica.servingTerm == nil, replica.raft.isServing { followRole(replica) }
-            settleVersion(of: replica)
-            work(on: replica)
-            advanceRebuilds(of: replica)
-        }
-        compareStates()
+        for replica in swept where replica.servingTerm != nil && mayServe(replica) { settleVersion(of: replica) }
+        for replica in activeReplicas { visit(replica) }
+        compareStates(among: swept)
         divideMemory()
         migrateStates()
         beginCheckpoints()
@@ -276,6 +278,31 @@ extension Engine {
         coordinate()
         announce()
         if membership.isFollowDue { directoryChanged() }
+        let floor = formatFloor
+        groups.endVisits { isWaiting($0, floor: floor) }
+    }
+
+    private func visit(_ replica: Replica) {
+        watchMajority(of: replica)
+        expireFence(of: replica)
+        expireRequests(of: replica)
+        if replica.raft.role == .leader {
+            // It has waited for the cluster's migration.
+            if replica.servingTerm == nil, replica.raft.isServing { followRole(replica) }
+            if !mayServe(replica) { settleVersion(of: replica) }
+            work(on: replica)
+        }
+        advanceRebuilds(of: replica)
+    }
+
+    /// Whether the replica needs the next tick even if nothing happens to it.
+    private func isWaiting(_ replica: Replica, floor: UInt32) -> Bool {
+        guard replica.raft.isQuiescent, replica.raft.commit == replica.journaledCommit, !replica.hasCallers,
+            replica.fence == nil, !replica.isBusyWithStates
+        else { return true }
+        guard replica.raft.role == .leader else { return false }
+        return replica.servingTerm == nil || replica.isReportDue || !mayServe(replica)
+            || replica.shard?.backlogs(floor: floor).contains { $0.count > 0 } ?? false
     }
 
     /// This process did not run for a while, or was busy with its recovery: what it knows of leaders, peers and its
@@ -292,23 +319,26 @@ extension Engine {
     private func expireRequests() {
         let oldest = now - settings.requestTimeout
         for pending in crashGuard.tick(now: now, oldest: oldest) { respond(to: pending.origin, .failed(.untried)) }
-        for replica in replicas {
-            while let waiter = replica.callers.next(arrivedBefore: oldest) {
-                respond(to: waiter.origin, .failed(.uncommitted))
-            }
-            for pending in replica.callers.takeQueue(arrivedBefore: oldest) {
-                respond(to: pending.origin, .failed(.noOwner))
-            }
-            for answer in replica.callers.takeAnswers(arrivedBefore: oldest) {
-                respond(to: answer.origin, .failed(.unconfirmed))
-            }
-            // The rebuild itself goes on.
-            for origin in replica.rebuilds.take(where: { $0 < oldest }) { respond(to: origin, .failed(.unconfirmed)) }
-        }
         if !reads.isEmpty { abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < oldest } }
         for id in forwarded.ids(where: { $0.arrived < oldest }) {
             guard let item = forwarded.take(id) else { continue }
             respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : .unconfirmed))
+        }
+    }
+
+    private func expireRequests(of replica: Replica) {
+        let oldest = now - settings.requestTimeout
+        // The rebuild itself goes on.
+        for origin in replica.rebuilds.take(where: { $0 < oldest }) { respond(to: origin, .failed(.unconfirmed)) }
+        guard replica.hasCallers else { return }
+        while let waiter = replica.callers.next(arrivedBefore: oldest) {
+            respond(to: waiter.origin, .failed(.uncommitted))
+        }
+        for pending in replica.callers.takeQueue(arrivedBefore: oldest) {
+            respond(to: pending.origin, .failed(.noOwner))
+        }
+        for answer in replica.callers.takeAnswers(arrivedBefore: oldest) {
+            respond(to: answer.origin, .failed(.unconfirmed))
         }
     }
 }

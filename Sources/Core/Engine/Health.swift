@@ -211,16 +211,11 @@ extension Engine {
         replica.raft.configuration.voters.filter { $0 != node && !peers.isInReach($0) }
     }
 
-    func watchMajorities() {
-        for replica in replicas {
-            let voters = replica.raft.configuration.voters
-            let isMissing =
-                replica.raft.leader == nil && voters.contains(node)
-                && 2 * (voters.count - lostVoters(of: replica).count) <= voters.count
-            replica.majority.update(isMissing: isMissing, now: now, timeout: settings.strandedAfter)
-            guard replica.majority.isLost else { continue }
-            for pending in replica.callers.takeQueue() { enqueue(pending, in: replica) }
-        }
+    func watchMajority(of replica: Replica) {
+        let voters = replica.raft.leader == nil ? replica.raft.configuration.voters : []
+        let isMissing = voters.contains(node) && 2 * (voters.count - lostVoters(of: replica).count) <= voters.count
+        replica.majority.update(isMissing: isMissing, now: now, timeout: settings.strandedAfter)
+        guard replica.majority.isLost else { return }
+        for pending in replica.callers.takeQueue() { enqueue(pending, in: replica) }
     }
-
 }

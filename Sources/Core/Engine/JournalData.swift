@@ -6,16 +6,16 @@ public import HoldfastShards
 ///
 /// All of it becomes durable or none. Operations of one group take effect in the order in which they were added.
 public struct WriteBatch: Sendable {
+    /// The large cases are indirect, as every append would otherwise take their size.
     public enum Operation: Sendable {
-        case adoptCluster(UniqueID, NodeID, name: String)
-        case meet(KnownPeer)
-        case createGroup(GroupDescriptor)
+        indirect case adoptCluster(UniqueID, NodeID, name: String)
+        indirect case meet(KnownPeer)
+        indirect case createGroup(GroupDescriptor)
         case retireGroup(GroupID)
         case hardState(GroupID, Term, NodeID?)
         case truncate(GroupID, from: LogIndex)
         case append(GroupID, [Entry])
         case commit(GroupID, LogIndex)
-        // Indirect, so that the frequent operations are small.
         indirect case checkpoint(GroupID, SnapshotPoint, ShardCheckpoint)
         indirect case stage(GroupID, ShardCheckpoint?)
         indirect case installSnapshot(GroupID, SnapshotPoint, ShardCheckpoint)
@@ -27,6 +27,8 @@ public struct WriteBatch: Sendable {
     public private(set) var payloadBytes = 0
 
     public init() {}
+
+    init(reserving count: Int) { operations.reserveCapacity(count) }
 
     public var isEmpty: Bool { operations.isEmpty }
 

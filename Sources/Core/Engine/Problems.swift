@@ -66,7 +66,8 @@ extension Engine {
     /// - Parameter others: what only the shell can see.
     package func findProblems(adding others: [Problem]) {
         let hadProblems = !problemList.own.isEmpty
-        let found = (clusterStatus() ?? localStatus).diagnosis + diskProblems + formProblems + shardProblems + others
+        let status = clusterStatus(isForDiagnosis: true) ?? localStatus
+        let found = status.diagnosis + diskProblems + formProblems + shardProblems + others
         problemList.update(found, on: node, coordinator: directoryReplica?.raft.leader, now: now, wall: time)
         guard hadProblems || !problemList.own.isEmpty, let json = try? JSON.encode(problemList.own) else { return }
         for peer in peers.order where UInt32(peers[peer]?.version ?? 0) >= FormatVersion.third {
@@ -104,8 +105,17 @@ extension Engine {
                     shard: name(), group: group, voters: voters, learners: [], wanted: [], copies: 0, behind: []))
         }
         check(.directory, "directory", directoryReplica?.raft.configuration.voters ?? [])
-        for shard in directory?.shards ?? [] { check(shard.group, shard.name, shard.reported.voters) }
         let members = directory?.members ?? []
+        if members.allSatisfy({ $0.id == node || peers.isInReach($0.id) }) {
+            // Every group has its majority, and a replica without a leader is active.
+            for replica in activeReplicas.filter({ $0.isShard && $0.raft.leader == nil }).sorted(by: {
+                $0.group < $1.group
+            }) {
+                check(replica.group, replica.name, [])
+            }
+        } else {
+            for shard in directory?.shards ?? [] { check(shard.group, shard.name, shard.reported.voters) }
+        }
         return ClusterStatus(
             cluster: cluster, coordinator: node, members: members.map { state(of: $0, owned: 0, replicas: 0) },
             shards: ownerless, programs: runningKinds(members.map(\.id)))
@@ -126,6 +136,10 @@ extension Engine {
     private var shardProblems: [Problem] {
         var found: [Problem] = []
         for replica in replicas where replica.servingTerm != nil && replica.isShard {
+            // The other problems keep a replica active.
+            guard replica.isActive || !replica.shard!.quarantines.isEmpty || !quarantine[replica.group].isEmpty else {
+                continue
+            }
             func add(_ type: ProblemType, target: String = "", _ message: String) {
                 let subject = target.isEmpty ? replica.kind : "\(replica.kind)/\(target)"
                 found.append(

@@ -29,6 +29,10 @@ final class Replica {
 
     /// Whether `raft` may have something to send, or `outputs` something to perform.
     var isDirty = false
+    /// How many more ticks visit it at least; 0 if it is at rest.
+    fileprivate var visits: UInt8 = 0
+    /// Whether its state may have changed since the last report to the coordinator.
+    var isReportDue = false
     let tally: KindCounters
     /// The term in which this node leads and serves; nil otherwise.
     var servingTerm: Term?
@@ -40,16 +44,16 @@ final class Replica {
     var journaledCommit: LogIndex
     // Unchecked: as in `Engine`.
     @exclusivity(unchecked) var callers = WaitingCallers()
-    var checkpoints: Checkpoints
-    var transfers = CheckpointTransfers()
+    @exclusivity(unchecked) var checkpoints: Checkpoints
+    @exclusivity(unchecked) var transfers = CheckpointTransfers()
     var retention = Retention()
-    var rebuilds = Rebuilds()
-    var migration = StateMigration()
-    var comparison = Comparison()
-    var activation = VersionActivation()
+    @exclusivity(unchecked) var rebuilds = Rebuilds()
+    @exclusivity(unchecked) var migration = StateMigration()
+    @exclusivity(unchecked) var comparison = Comparison()
+    @exclusivity(unchecked) var activation = VersionActivation()
     var fence: BackupFence?
-    var majority = MajorityWatch()
-    var formerOwner = FormerOwner()
+    @exclusivity(unchecked) var majority = MajorityWatch()
+    @exclusivity(unchecked) var formerOwner = FormerOwner()
 
     init(group: GroupID, tally: KindCounters, shardNumber: UInt32, raft: RaftGroup, writtenCheckpoint: LogIndex) {
         self.group = group
@@ -73,12 +77,38 @@ final class Replica {
     var name: String { group == .directory ? "directory" : "\(kind)/\(shardNumber)" }
 
     var applied: LogIndex { shard?.applied ?? directory?.applied ?? .zero }
+
+    /// Whether callers wait for a commit, a read round or an owner.
+    var hasCallers: Bool {
+        !(callers.entries.isEmpty && callers.rounds.isEmpty && callers.confirmed.isEmpty && callers.queue.isEmpty)
+    }
+
+    /// Whether it is in `Groups.active`.
+    var isActive: Bool { visits > 0 }
+
+    /// Reads a computed property of `raft` in place. A plain access copies the group and retains each of its arrays.
+    func readRaft<Value>(_ read: (inout RaftGroup) -> Value) -> Value { Self.call(read, with: &raft) }
+
+    @inline(never)
+    private static func call<Value>(_ read: (inout RaftGroup) -> Value, with raft: inout RaftGroup) -> Value {
+        read(&raft)
+    }
 }
 
-/// The groups that have a replica on this node.
+/// The groups that have a replica on this node, and which of them a tick visits.
+///
+/// A tick visits the active replicas. It also sweeps over a few of the others, so a missed `keepActive` only delays.
 struct Groups {
     /// Sorted by group, so that every walk over them is in one order.
     private(set) var all: [Replica] = []
+    /// Those that were used since the last tick, or wait for something.
+    private(set) var active: [Replica] = []
+    /// The position in `all` at which the sweep continues.
+    private var sweepStart = 0
+    /// Something has changed that concerns every replica: the next tick sweeps over all.
+    var isFullSweepDue = false
+    /// A tick sweeps over at least this many replicas, and a whole sweep takes at most this many ticks.
+    private static let (sweptMin, sweepTicksMax) = (16, 64)
     /// Cached, as every request needs it.
     private(set) var directory: Replica?
     /// Groups that were retired here and have no replica: they are never recreated from their first configuration.
@@ -100,7 +130,35 @@ struct Groups {
 
     mutating func remove(_ replica: Replica) {
         all.removeAll { $0 === replica }
+        active.removeAll { $0 === replica }
+        // So that `keepActive` does not add it again.
+        replica.visits = 1
         index(nil, replica.group)
+    }
+
+    /// Two visits by default, as a tick may be under way.
+    mutating func keepActive(_ replica: Replica, visits: UInt8 = 2) {
+        if replica.visits == 0 { active.append(replica) }
+        replica.visits = max(replica.visits, visits)
+    }
+
+    /// Begins a tick. Returns the replicas whose turn it is, which are active for this tick.
+    mutating func sweep() -> ArraySlice<Replica> {
+        let count = isFullSweepDue ? all.count : max(Self.sweptMin, all.count / Self.sweepTicksMax + 1)
+        if count >= all.count || sweepStart >= all.count { sweepStart = 0 }
+        let swept = all[sweepStart...].prefix(count)
+        (sweepStart, isFullSweepDue) = (swept.endIndex, false)
+        for replica in swept { keepActive(replica, visits: 1) }
+        if swept.count == all.count { active = all }
+        return swept
+    }
+
+    /// Ends a tick. `isWaiting` must not use the groups.
+    mutating func endVisits(unless isWaiting: (Replica) -> Bool) {
+        active.removeAll { replica in
+            if replica.visits > 1 || !isWaiting(replica) { replica.visits -= 1 }
+            return replica.visits == 0
+        }
     }
 
     private mutating func index(_ replica: Replica?, _ group: GroupID) {

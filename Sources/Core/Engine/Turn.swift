@@ -9,18 +9,37 @@ internal import HoldfastShards
 extension Engine {
     /// Marks the replica: it has something to send or to do at the end of this turn.
     func touch(_ replica: Replica) {
+        replica.isReportDue = true
         guard !replica.isDirty else { return }
         replica.isDirty = true
         due.steps.append(replica)
+        keepActive(replica)
     }
 
     /// Runs one step of a group's consensus and performs its outputs.
     func step(_ replica: Replica, _ body: (inout RaftGroup, inout Outputs) -> Void) {
         // Proposals of this turn gather in the outputs; take them out before another step adds to them.
-        drain(replica)
-        body(&replica.raft, &replica.outputs)
-        drain(replica)
+        if replica.isDirty { drain(replica) }
+        run(replica, body)
         touch(replica)
+    }
+
+    @inline(__always)
+    private func run(_ replica: Replica, _ body: (inout RaftGroup, inout Outputs) -> Void) {
+        swap(&stepMessages, &replica.outputs.messages)
+        body(&replica.raft, &replica.outputs)
+        swap(&stepMessages, &replica.outputs.messages)
+        if !stepMessages.isEmpty { sendStepMessages(of: replica) }
+        drain(replica)
+    }
+
+    private func sendStepMessages(of replica: Replica) {
+        if replica.outputs.fault == nil { send(stepMessages, of: replica.group) }
+        stepMessages.removeAll(keepingCapacity: true)
+    }
+
+    private func send(_ messages: [Outputs.Addressed], of group: GroupID) {
+        for addressed in messages { send(addressed.message, of: group, to: addressed.to, isBulk: addressed.isBulk) }
     }
 
     /// Appends a record to the log of a group that this node leads; nil if the group takes none now.
@@ -31,17 +50,28 @@ extension Engine {
         return (index, term)
     }
 
+    /// Takes the outputs out before it performs them, as that may ask the group for more.
     private func drain(_ replica: Replica) {
-        if replica.outputs.isEmpty { return }
-        // Moved out first, as performing them may ask the group for more.
-        var taken = Outputs()
-        swap(&taken, &replica.outputs)
+        guard replica.outputs.isRoutine else { return drainAll(replica) }
+        if !replica.outputs.entries.isEmpty {
+            disk.batch.append(replica.group, exchange(&replica.outputs.entries, with: []))
+            mark(replica)
+        }
+        let reads = replica.outputs.reads.isEmpty ? nil : exchange(&replica.outputs.reads, with: [])
+        if replica.outputs.committed.take() != nil {
+            applyCommitted(replica)
+            followRole(replica)
+        }
+        if let reads { settle(reads, of: replica) }
+    }
+
+    @inline(never)
+    private func drainAll(_ replica: Replica) {
+        let taken = exchange(&replica.outputs, with: Outputs())
         if let fault = taken.fault { return fail("group \(replica.group) cannot trust its log: \(fault)") }
         persist(taken, of: replica)
         let group = replica.group
-        for addressed in taken.messages {
-            send(addressed.message, of: group, to: addressed.to, isBulk: addressed.isBulk)
-        }
+        send(taken.messages, of: group)
         if !taken.durableMessages.isEmpty { sendOnceDurable(taken.durableMessages, group) }
         for load in taken.loads {
             loadEntries(
@@ -52,16 +82,9 @@ extension Engine {
         for peer in taken.snapshotsWanted {
             outputs.checkpointLoads.append(EngineOutputs.CheckpointLoad(group: group, peer: peer))
         }
-        let hasCommitted = taken.committed != nil
-        let statusChanged = taken.statusChanged
-        let reads = taken.reads
-        taken.reset()
-        // Keeps the arrays' capacity.
-        if replica.outputs.isEmpty { swap(&taken, &replica.outputs) }
-
-        if hasCommitted { applyCommitted(replica) }
-        if statusChanged || hasCommitted { followRole(replica) }
-        if !reads.isEmpty { settle(reads, of: replica) }
+        if taken.committed != nil { applyCommitted(replica) }
+        if taken.statusChanged || taken.committed != nil { followRole(replica) }
+        if !taken.reads.isEmpty { settle(taken.reads, of: replica) }
     }
 
     /// Adds what a group wants on disk to the batch.
@@ -94,8 +117,7 @@ extension Engine {
         let mustWait = disk.onceDurable { after in
             for addressed in messages { after.messages.append((addressed.to, group, addressed.message)) }
         }
-        guard !mustWait else { return }
-        for addressed in messages { send(addressed.message, of: group, to: addressed.to) }
+        if !mustWait { send(messages, of: group) }
     }
 
     /// The current batch is durable: send what waited for it.
@@ -107,7 +129,7 @@ extension Engine {
             guard let replica = replica(item.group) else { continue }
             step(replica) { raft, outputs in raft.persisted(item.mark, now: now, into: &outputs) }
         }
-        outputs.reads += waiting.reads.filter { reads.contains($0.token) }
+        for read in waiting.reads where reads.contains(read.token) { outputs.reads.append(read) }
         for item in waiting.checkpoints { checkpointWritten(item.group, item.index) }
         for item in waiting.installations { installed(item.group, item.index) }
         for item in waiting.parts { partStored(item.group, digest: item.digest) }
@@ -132,8 +154,7 @@ extension Engine {
             let replica = due.steps[next]
             next += 1
             replica.isDirty = false
-            replica.raft.replicate(now: now, into: &replica.outputs)
-            drain(replica)
+            run(replica) { raft, outputs in raft.replicate(now: now, into: &outputs) }
             replica.callers.closeRound()
         }
         due.steps.removeAll(keepingCapacity: true)
@@ -159,7 +180,7 @@ extension Engine {
     /// that stops leaves nothing behind that was answered and is not shown.
     private func gatherCommits() {
         guard isStopping || disk.isCommitDue(now: now, interval: settings.commitFlushInterval) else { return }
-        for replica in replicas where replica.raft.commit != replica.journaledCommit {
+        for replica in activeReplicas where replica.raft.commit != replica.journaledCommit {
             replica.journaledCommit = replica.raft.commit
             disk.batch.commit(replica.group, replica.raft.commit)
         }
@@ -175,26 +196,19 @@ extension Outputs {
 
 /// Applies what is committed, and answers those who waited for it.
 extension Engine {
-    /// Entries taken out of the log at once: bounds the copy.
-    private static let applyChunk = 256
-
     func applyCommitted(_ replica: Replica) {
         var directoryMoved = false
-        while replica.applied < replica.raft.commit, outputs.fault == nil {
-            let first = replica.applied.next
-            let last = min(replica.raft.commit, replica.applied + Self.applyChunk)
-            for entry in replica.raft.entries(from: first, through: last) {
-                guard let outcome = apply(entry, to: replica) else { return }
-                if let outcome {
-                    if !watches.isEmpty { tell(of: outcome.entity, in: replica) }
-                } else if replica.isShard, replica.shard!.comparisonPoint == entry.index {
-                    checkpointForComparison(replica)
-                }
-                directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
-                answerWaiters(of: replica, at: entry, with: outcome)
+        while outputs.fault == nil, let entry = replica.raft.committedEntry(after: replica.applied) {
+            guard let outcome = apply(entry, to: replica) else { return }
+            if let outcome {
+                if !watches.isEmpty { tell(of: outcome.entity, in: replica) }
+            } else if replica.isShard, replica.shard!.comparisonPoint == entry.index {
+                checkpointForComparison(replica)
             }
-            replica.raft.applied(through: last)
+            directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
+            if !replica.callers.entries.isEmpty { answerWaiters(of: replica, at: entry, with: outcome) }
         }
+        replica.raft.applied(through: replica.applied)
         releaseConfirmed(replica)
         if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
         if directoryMoved { directoryChanged() }
@@ -257,7 +271,8 @@ extension Engine {
     /// Follows the group into and out of leadership.
     func followRole(_ replica: Replica) {
         let isServing =
-            replica.raft.isServing && replica.transfers.installing == nil && replica.applied >= replica.raft.commit
+            replica.raft.role == .leader && replica.readRaft { $0.isServing } && replica.transfers.installing == nil
+            && replica.applied >= replica.raft.commit
         if let term = replica.servingTerm, !isServing || term != replica.raft.term {
             dropLeadership(replica)
             // While this node led, the directory may have recorded that the group went on without it.
@@ -267,6 +282,7 @@ extension Engine {
         if isServing, replica.servingTerm == nil, !replica.isShard || !needsMigration {
             replica.formerOwner.replaced(now: now)
             replica.servingTerm = replica.raft.term
+            replica.isReportDue = true
             tally.leadershipsGained += 1
             settleVersion(of: replica)
             notice("leads the shard", group: replica.group, term: replica.raft.term, isMinor: true)
@@ -287,6 +303,7 @@ extension Engine {
     /// The outcome of what was proposed here and not committed is no longer known to this node; callers are told so.
     private func dropLeadership(_ replica: Replica) {
         replica.servingTerm = nil
+        reporter.forget(replica.group)
         tally.leadershipsLost += 1
         notice("no longer leads the shard", group: replica.group, term: replica.raft.term, isMinor: true)
         replica.shard?.lostLeadership()

@@ -61,7 +61,8 @@ struct Log: Sendable {
     }
 
     /// The entries from `from` on that fit one message: at least one if there is one.
-    func batch(from: LogIndex, entriesMax: Int, bytesMax: Int) -> (entries: [Entry], bytes: Int) {
+    /// - Parameter newest: the last entries of this log. Saves a copy if they are the result.
+    func batch(from: LogIndex, entriesMax: Int, bytesMax: Int, newest: [Entry] = []) -> (entries: [Entry], bytes: Int) {
         precondition(from > base.index, "entry \(from) is before the window's base \(base.index)")
         guard from <= last.index else { return ([], 0) }
         let start = offset(from)
@@ -74,7 +75,8 @@ struct Log: Sendable {
             total += cost
             end += 1
         }
-        return (Array(entries[start..<end]), total)
+        let isNewest = newest.count == end - start && newest[0].index == from
+        return (isNewest ? newest : Array(entries[start..<end]), total)
     }
 
     /// The newest place at or before `index` whose term is at most `term`; the base if the window has none.
@@ -181,7 +183,7 @@ struct Durability: Sendable {
         precondition(mark.sequence <= sequence, "mark \(mark.sequence) is after \(sequence), the last handed out")
         guard mark.sequence > durableSequence else { return false }
         durableSequence = mark.sequence
-        truncations.removeAll { $0.sequence <= durableSequence }
+        if !truncations.isEmpty { truncations.removeAll { $0.sequence <= mark.sequence } }
         var durable = mark.lastIndex
         for truncation in truncations { durable = min(durable, truncation.from.previous) }
         index = max(index, durable)

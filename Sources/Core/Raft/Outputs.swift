@@ -73,11 +73,15 @@ public struct Outputs: Sendable {
     /// Whether there is nothing to do. Always inlined, as a call would copy the value.
     @inlinable public var isEmpty: Bool {
         @inline(__always) get {
-            !hardStateChanged && entries.isEmpty && messages.isEmpty && durableMessages.isEmpty && committed == nil
-                && reads.isEmpty
-                && !statusChanged && truncateFrom == nil && installedSnapshot == nil && loads.isEmpty
-                && snapshotsWanted.isEmpty
-                && fault == nil
+            entries.isEmpty && committed == nil && reads.isEmpty && isRoutine
+        }
+    }
+
+    /// Whether it has nothing but `entries`, `committed` and `reads`.
+    @inlinable package var isRoutine: Bool {
+        @inline(__always) get {
+            !hardStateChanged && !statusChanged && messages.isEmpty && durableMessages.isEmpty && truncateFrom == nil
+                && loads.isEmpty && snapshotsWanted.isEmpty && installedSnapshot == nil && fault == nil
         }
     }
 

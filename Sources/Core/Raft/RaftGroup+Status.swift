@@ -64,6 +64,9 @@ extension RaftGroup {
     /// The entries `from ... through`, for applying. Trap: outside of the window.
     public func entries(from: LogIndex, through: LogIndex) -> [Entry] { log.slice(from: from, through: through) }
 
+    /// The entry after `index`, if it is committed. Mutating, as a caller would otherwise copy the whole group.
+    package mutating func committedEntry(after index: LogIndex) -> Entry? { index < commit ? log[index.next] : nil }
+
     /// What a checkpoint of the state as of `index` must carry; nil outside of `windowBase ... lastIndex`.
     public func snapshotPoint(at index: LogIndex) -> SnapshotPoint? {
         guard let term = log.term(at: index), let checksum = log.checksum(at: index) else { return nil }

@@ -95,10 +95,8 @@ extension Engine {
         removeFence(of: replica)
     }
 
-    func expireFences() {
-        for replica in replicas where replica.fence != nil && (!isFenced(replica) || replica.servingTerm == nil) {
-            removeFence(of: replica)
-        }
+    func expireFence(of replica: Replica) {
+        if replica.fence != nil, !isFenced(replica) || replica.servingTerm == nil { removeFence(of: replica) }
     }
 
     private func removeFence(of replica: Replica) {

@@ -7,11 +7,21 @@ internal import HoldfastRaft
 struct LeaderReport: Hashable {
     var report: GroupReport
     var behind: [ClusterStatus.Lag]
+
+    /// The XXH64 of its encoding.
+    var digest: UInt64 {
+        var writer = ByteWriter(reserving: 160)
+        writer.write(self)
+        return writer.bytes.withUnsafeBytes { Checksum.xxh64($0, seed: 0) }
+    }
 }
 
 /// Decides what this node, as the leader of groups, reports to the coordinator, and when.
 struct Reporter {
-    private var reported: [GroupID: LeaderReport] = [:]
+    /// The digest of each led group's last report.
+    private var reported: [GroupID: UInt64] = [:]
+    /// The coordinator that has them; nil if all must be repeated.
+    private var target: NodeID?
     private var lastReport: Instant = .zero
     private var lastFullReport: Instant
 
@@ -19,22 +29,33 @@ struct Reporter {
 
     enum Due { case changes, everything }
 
-    /// A report may be lost with its connection, so everything is repeated from time to time.
+    /// A report may be lost with its connection, so everything is confirmed or repeated from time to time.
     mutating func due(now: Instant, _ settings: EngineSettings) -> Due? {
         guard now - lastReport >= settings.reportInterval else { return nil }
         lastReport = now
         guard now - lastFullReport >= settings.fullReportInterval else { return .changes }
         lastFullReport = now
-        repeatAll()
         return .everything
     }
 
     /// Those of the groups' states that have not been reported yet.
     mutating func news(_ states: [LeaderReport]) -> [LeaderReport] {
-        states.filter { reported.updateValue($0, forKey: $0.report.group) != $0 }
+        states.filter { state in
+            let digest = state.digest
+            return reported.updateValue(digest, forKey: state.report.group) != digest
+        }
     }
 
-    mutating func repeatAll() { reported = [:] }
+    /// - Returns: whether this coordinator needs the reports of all groups.
+    mutating func begin(for coordinator: NodeID) -> Bool {
+        guard target != coordinator else { return false }
+        (reported, target) = ([:], coordinator)
+        return true
+    }
+
+    var digest: UInt64 { reported.values.reduce(0, &+) }
+
+    mutating func repeatAll() { target = nil }
     mutating func forget(_ group: GroupID) { reported[group] = nil }
 }
 
@@ -43,12 +64,15 @@ struct Reporter {
 struct Coordinator {
     /// The newest report of each group, by (term, configuration index).
     private(set) var reports: [GroupID: LeaderReport] = [:]
-    private var heardAt: [GroupID: Instant] = [:]
+    /// When each was last sent or confirmed.
+    private var receipts: [GroupID: (leader: NodeID, digest: UInt64, hasLag: Bool, at: Instant)] = [:]
     /// Orders sent and not yet carried out, with the time of sending.
     fileprivate var pending: [(order: GroupOrder, sent: Instant)] = []
     /// Since when this node has been the coordinator; nil if it is not.
     private(set) var since: Instant?
     private var lastPlan: Instant = .zero
+    /// The last plan found all members steady and nothing to do, and its inputs have not changed since.
+    var isAtRest = false
     fileprivate var load = LoadMeter()
 
     /// - Returns: whether this node has just become the coordinator.
@@ -63,24 +87,47 @@ struct Coordinator {
 
     /// Whether the group's leader still repeats its report. One that has lost its majority steps down without a successor.
     func isLed(_ group: GroupID, now: Instant, _ settings: EngineSettings) -> Bool {
-        heardAt[group].map { now - $0 <= max(settings.fullReportInterval, settings.reportInterval) * 3 } ?? false
+        receipts[group].map { now - $0.at <= settings.reportLifetime } ?? false
+    }
+
+    /// The group's leader, if its report is recent and no replica is behind.
+    func healthyOwner(of group: GroupID, now: Instant, within lifetime: Span) -> NodeID? {
+        receipts[group].flatMap { now - $0.at <= lifetime && !$0.hasLag ? $0.leader : nil }
+    }
+
+    /// Renews a leader's unexpired reports if the sum of their digests is the leader's.
+    mutating func confirm(_ digest: UInt64, of leader: NodeID, now: Instant, _ settings: EngineSettings) -> Bool {
+        let lifetime = settings.reportLifetime
+        let current = receipts.indices.filter {
+            receipts.values[$0].leader == leader && now - receipts.values[$0].at <= lifetime
+        }
+        guard current.reduce(0, { $0 &+ receipts.values[$1].digest }) == digest else { return false }
+        for index in current { receipts.values[index].at = now }
+        return true
     }
 
     mutating func heard(_ news: [LeaderReport], now: Instant) {
         for state in news {
-            if let known = reports[state.report.group]?.report,
-                (known.term, known.configurationIndex) > (state.report.term, state.report.configurationIndex)
+            var known = reports[state.report.group]?.report
+            if let known, (known.term, known.configurationIndex) > (state.report.term, state.report.configurationIndex)
             {
                 continue
             }
+            // Only `LoadMeter` reads commit indexes.
+            known?.commit = state.report.commit
+            if known != state.report { isAtRest = false }
             reports[state.report.group] = state
-            heardAt[state.report.group] = now
+            receipts[state.report.group] = (
+                state.report.leader, state.digest, state.behind.contains { $0.entries > 0 }, now
+            )
         }
     }
 
     /// Whether to plan now. Then it drops orders whose group has another configuration or leader, or that took too long.
     mutating func beginPlan(now: Instant, _ settings: EngineSettings) -> Bool {
-        guard now - lastPlan >= settings.planInterval else { return false }
+        // At rest only time can change the plan, by the load or by a pause that ends.
+        let interval = max(settings.planInterval, isAtRest ? settings.plan.loadWindow / 4 : .zero)
+        guard now - lastPlan >= interval else { return false }
         lastPlan = now
         pending.removeAll { item in
             if now - item.sent > settings.plan.orderPatience { return true }
@@ -92,6 +139,10 @@ struct Coordinator {
     }
 }
 
+extension EngineSettings {
+    fileprivate var reportLifetime: Span { max(fullReportInterval, reportInterval) * 3 }
+}
+
 /// Reports from groups' leaders to the coordinator, plans, and orders back.
 extension Engine {
     // MARK: A group's leader
@@ -99,19 +150,30 @@ extension Engine {
     /// Reports changes in the groups that this node leads to the coordinator.
     func report() {
         guard let target = directoryReplica?.raft.leader, let due = reporter.due(now: now, settings) else { return }
+        let readsDigests = target == node || peers[target].map { $0.version >= FormatVersion.third } ?? false
         if due == .everything {
             repeatKinds()
             tellZone(to: target)
             migrateFormat()
+            if !readsDigests { reporter.repeatAll() }
         }
-        let states = replicas.filter { $0.servingTerm != nil }.map(state)
-        let news = reporter.news(states)
-        guard !news.isEmpty else { return }
-        if target == node { coordinator.heard(news, now: now) } else { post(.report(news), to: target) }
+        let changed = reporter.begin(for: target) ? replicas : activeReplicas.filter(\.isReportDue)
+        for replica in changed { replica.isReportDue = false }
+        let news = reporter.news(changed.filter { $0.servingTerm != nil }.map(state))
+        if target == node {
+            coordinator.heard(news, now: now)
+            if due == .everything, !coordinator.confirm(reporter.digest, of: node, now: now, settings) {
+                reporter.repeatAll()
+            }
+        } else {
+            if !news.isEmpty { post(.report(news), to: target) }
+            if due == .everything, readsDigests { post(.reportDigest(reporter.digest), to: target) }
+        }
     }
 
-    private func state(of replica: Replica) -> LeaderReport {
-        let raft = replica.raft
+    private func state(of replica: Replica) -> LeaderReport { replica.readRaft { state(of: $0) } }
+
+    private func state(of raft: RaftGroup) -> LeaderReport {
         let last = raft.lastIndex
         var caughtUp = [node]
         var behind: [ClusterStatus.Lag] = []
@@ -121,7 +183,7 @@ extension Engine {
             behind.append(ClusterStatus.Lag(node: peer.node, entries: lag))
         }
         let report = GroupReport(
-            group: replica.group, leader: node, term: raft.term, configurationIndex: raft.configurationIndex,
+            group: raft.group, leader: node, term: raft.term, configurationIndex: raft.configurationIndex,
             isSettled: raft.configurationIndex <= raft.commit, voters: raft.configuration.voters,
             learners: raft.configuration.learners, caughtUp: caughtUp.sorted(), commit: raft.commit)
         return LeaderReport(report: report, behind: behind)
@@ -150,15 +212,18 @@ extension Engine {
     func coordinate() {
         let isCoordinator = directoryReplica?.servingTerm != nil
         if coordinator.follow(isCoordinator: isCoordinator, now: now) { reporter.repeatAll() }
-        guard isCoordinator, let replica = directoryReplica, !isStopping, coordinator.beginPlan(now: now, settings)
-        else { return }
+        guard isCoordinator, let replica = directoryReplica, !isStopping else { return }
+        if coordinator.isAtRest, !areMembersSteady { coordinator.isAtRest = false }
+        guard coordinator.beginPlan(now: now, settings) else { return }
         guard let directory = replica.directory, directory.newestIndex == directory.applied else { return }
         // A new member's zone is recorded before the member is up and gets replicas.
         let zones = zoneChanges(directory.committed)
         guard zones.isEmpty else { return record(zones, ownRequest, replica) }
         var report = clusterReport()
         report.rates = coordinator.load.measure(report.groups, now: now, window: settings.plan.loadWindow)
-        for step in plan(directory.committed, report, settings: settings.plan) {
+        let steps = plan(directory.committed, report, settings: settings.plan)
+        coordinator.isAtRest = steps.isEmpty && coordinator.pending.isEmpty && areMembersSteady
+        for step in steps {
             switch step {
             case .propose(let command):
                 // Load from before a move says little about the load after it.
@@ -169,6 +234,13 @@ extension Engine {
                 coordinator.pending.append((order, now))
                 if order.leader == node { obey(order) } else { post(.order(order), to: order.leader) }
             }
+        }
+    }
+
+    private var areMembersSteady: Bool {
+        (directoryReplica?.directory?.committed.members ?? []).allSatisfy { member in
+            member.id == node || member.status == .removed
+                || peers[member.id]?.heardSince.map { now - $0 >= settings.plan.steadyAfter } ?? false
         }
     }
 
@@ -199,7 +271,8 @@ extension Engine {
         return report
     }
 
-    func clusterStatus() -> ClusterStatus? {
+    /// - Parameter isForDiagnosis: leave out the shards that have an owner and no replica that is behind.
+    func clusterStatus(isForDiagnosis: Bool = false) -> ClusterStatus? {
         guard let replica = directoryReplica, replica.servingTerm != nil, let directory = replica.directory?.committed
         else { return nil }
         var owned: [NodeID: Int] = [:]
@@ -213,7 +286,13 @@ extension Engine {
             let runners = newest.membersUp.count { runs(kind.name, on: $0.id) }
             copies[kind.name] = min(newest.copies(of: kind), max(1, runners))
         }
+        let lifetime = settings.reportLifetime
         for record in directory.shards {
+            if isForDiagnosis,
+                coordinator.healthyOwner(of: record.group, now: now, within: lifetime).map(isReachable) == true
+            {
+                continue
+            }
             let state = coordinator.reports[record.group]
             let isLed =
                 state.map { isReachable($0.report.leader) && coordinator.isLed(record.group, now: now, settings) }

@@ -19,7 +19,10 @@ struct Membership {
     /// The zones that peers have named, or that they have none.
     fileprivate var zones: [NodeID: Zone?] = [:]
 
-    mutating func heard(_ zone: Zone?, from peer: NodeID) { zones[peer] = .some(zone) }
+    /// - Returns: whether that is news.
+    mutating func heard(_ zone: Zone?, from peer: NodeID) -> Bool {
+        zones.updateValue(zone, forKey: peer) != .some(zone)
+    }
 
     mutating func restored(through index: LogIndex) { (isRestored, restoredThrough) = (true, index) }
 }
@@ -124,6 +127,7 @@ extension Engine {
     func directoryChanged() {
         guard membership.isRestored, let directory = directoryReplica?.directory?.committed else { return }
         membership.isFollowDue = false
+        reviewEverything()
         router.follow(directory)
         followMembers(directory)
         if isDirectoryCurrent, followRecoveries(directory) {
@@ -135,6 +139,12 @@ extension Engine {
                     + "start it with an empty folder: it joins as a new node",
                 .removed)
         }
+    }
+
+    /// The directory or a member's program has changed, which may concern every replica and the plan.
+    func reviewEverything() {
+        groups.isFullSweepDue = true
+        coordinator.isAtRest = false
     }
 
     /// Whether the applied directory is as new as the one that created this node's replicas. After a start it is
@@ -189,22 +199,17 @@ extension Engine {
     /// The others may learn of the shard a moment later, and cannot vote before that. So it asks a few times.
     private static let campaignsMax = 10
 
-    func campaignForNewborn() {
-        for replica in replicas where replica.campaigns > 0 {
-            guard replica.raft.leader == nil, replica.raft.lastIndex == .zero else {
-                replica.campaigns = 0
-                continue
-            }
-            replica.campaigns -= 1
-            step(replica) { raft, outputs in raft.standAsFirst(now: now, into: &outputs) }
-        }
+    func campaignIfNewborn(_ replica: Replica) {
+        guard replica.campaigns > 0 else { return }
+        guard replica.raft.leader == nil, replica.raft.lastIndex == .zero else { return replica.campaigns = 0 }
+        replica.campaigns -= 1
+        step(replica) { raft, outputs in raft.standAsFirst(now: now, into: &outputs) }
     }
 
     func retire(_ replica: Replica) {
         notice("removes its replica", group: replica.group)
         abandonReads(of: replica.group)
         groups.remove(replica)
-        reporter.forget(replica.group)
         letGo(of: replica)
         groups.tombstones[replica.group] = Tombstone(
             group: replica.group, term: replica.raft.term, vote: replica.raft.vote, promised: replica.raft.promise)

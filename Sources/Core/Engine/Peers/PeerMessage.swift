@@ -15,6 +15,10 @@ enum PeerMessage {
     case reply(id: UInt64, Response)
     /// The state of the groups that the sender leads; to the coordinator.
     case report([LeaderReport])
+    /// The sum of the digests of the sender's current reports, in place of their repetition. From version 3 on.
+    case reportDigest(UInt64)
+    /// The coordinator's answer to a sum that differs from its own.
+    case reportsWanted
     /// A piece of a group's checkpoint, for a replica whose next entry is trimmed; in bulk.
     case checkpointPiece(GroupID, CheckpointPiece)
     /// How many bytes of that checkpoint have arrived without a gap.
@@ -34,6 +38,8 @@ enum PeerMessage {
     case order(GroupOrder)
     /// About executions that crash processes.
     case crashNotice(CrashNotice)
+
+    static var raftTag: UInt8 { 1 }
 }
 
 /// One piece of an encoded `ShardCheckpoint`.
@@ -50,12 +56,15 @@ struct CheckpointPiece {
 
 /// The encoding of messages between engines; see `docs/reference/wire-protocol.md`.
 extension ByteWriter {
+    mutating func write(_ message: Message, of group: GroupID) {
+        write(PeerMessage.raftTag)
+        write(group.rawValue)
+        write(message)
+    }
+
     mutating func write(_ message: PeerMessage) {
         switch message {
-        case .raft(let group, let message):
-            write(UInt8(1))
-            write(group.rawValue)
-            write(message)
+        case .raft(let group, let message): write(message, of: group)
         case .pulse(let isImpaired):
             write(UInt8(2))
             write(isImpaired)
@@ -72,6 +81,10 @@ extension ByteWriter {
             write(UInt8(5))
             write(UInt32(reports.count))
             for state in reports { write(state) }
+        case .reportDigest(let digest):
+            write(UInt8(15))
+            write(digest)
+        case .reportsWanted: write(UInt8(16))
         case .order(let order):
             write(UInt8(6))
             write(order)
@@ -133,7 +146,7 @@ extension ByteWriter {
         write(execution.payload)
     }
 
-    private mutating func write(_ state: LeaderReport) {
+    mutating func write(_ state: LeaderReport) {
         let report = state.report
         write(report.group.rawValue)
         write(report.leader.rawValue)
@@ -180,9 +193,11 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    mutating func readPeerMessage() throws(MalformedBytes) -> PeerMessage {
-        switch try read(UInt8.self) {
-        case 1: return .raft(GroupID(try read()), try readMessage())
+    mutating func readPeerMessage() throws(MalformedBytes) -> PeerMessage { try readPeerMessage(tag: try read()) }
+
+    mutating func readPeerMessage(tag: UInt8) throws(MalformedBytes) -> PeerMessage {
+        switch tag {
+        case PeerMessage.raftTag: return .raft(GroupID(try read()), try readMessage())
         case 2: return .pulse(isImpaired: try readBool())
         case 11: return .clock(WallTime(milliseconds: try read()))
         case 3: return .forward(id: try read(), hops: try read(), try readRequest())
@@ -193,6 +208,8 @@ extension ByteReader {
             var reports: [LeaderReport] = []
             for _ in 0..<count { reports.append(try readReport()) }
             return .report(reports)
+        case 15: return .reportDigest(try read())
+        case 16: return .reportsWanted
         case 6: return .order(try readOrder())
         case 7:
             return .checkpointPiece(

@@ -6,26 +6,25 @@ import HoldfastShards
 
 /// The other nodes: decides who is reachable, and gathers the messages for each into frames.
 struct Peers {
-    private var byID: [NodeID: PeerState] = [:]
-    /// Their ids, sorted.
+    /// Their ids, sorted, and their states in the same order. For a cluster's few nodes a scan is faster than a hash.
     private(set) var order: [NodeID] = []
+    private(set) var all: [PeerState] = []
 
-    subscript(peer: NodeID) -> PeerState? { byID[peer] }
-    var all: some Collection<PeerState> { byID.values }
-    var connected: [NodeID] { order.filter { byID[$0]!.isConnected } }
+    subscript(peer: NodeID) -> PeerState? { order.firstIndex(of: peer).map { all[$0] } }
+    var connected: [NodeID] { order.filter { self[$0]!.isConnected } }
 
     /// The node's state, created if missing.
     @discardableResult
     mutating func add(_ peer: NodeID) -> PeerState {
-        if let known = byID[peer] { return known }
-        let state = PeerState()
-        byID[peer] = state
-        order = byID.keys.sorted()
-        return state
+        if let known = self[peer] { return known }
+        let position = order.count { $0 < peer }
+        order.insert(peer, at: position)
+        all.insert(PeerState(), at: position)
+        return all[position]
     }
 
     /// Whether the node is connected and not silent.
-    func isInReach(_ peer: NodeID) -> Bool { byID[peer].map { $0.isConnected && !$0.isSuspected } ?? false }
+    func isInReach(_ peer: NodeID) -> Bool { self[peer].map { $0.isConnected && !$0.isSuspected } ?? false }
 }
 
 /// Another node: when it was last heard, what it has said of itself, and what waits to be sent to it.
@@ -42,6 +41,7 @@ final class PeerState {
 
     /// The kinds that its program runs; nil until reported.
     private(set) var kinds: Set<String>?
+    private var kindList: [String] = []
     /// Code versions above 1, by kind.
     private(set) var versions: [String: UInt32] = [:]
     private(set) var forms: [FormReport] = []
@@ -54,7 +54,7 @@ final class PeerState {
 
     // Unchecked: as in `Engine`.
     @exclusivity(unchecked) private(set) var main = ByteWriter(reserving: 0)
-    private var bulk = ByteWriter(reserving: 0)
+    @exclusivity(unchecked) private var bulk = ByteWriter(reserving: 0)
     /// Frames closed because they were full.
     @exclusivity(unchecked) private var closed: [(bytes: [UInt8], isBulk: Bool)] = []
     private var lastSent: Instant = .zero
@@ -93,13 +93,18 @@ final class PeerState {
     func resumed(now: Instant) { if isConnected { lastHeard = now } }
 
     /// - Parameter list: as in `PeerMessage.kinds`.
-    func runs(_ list: [String]) {
+    /// - Returns: whether that is news.
+    @discardableResult
+    func runs(_ list: [String]) -> Bool {
+        guard kinds == nil || list != kindList else { return false }
+        kindList = list
         forms = FormReport.all(in: list)
         kinds = Set(list.filter { !$0.contains(":") })
         versions = [:]
         for parts in list.map({ $0.split(separator: ":") }) where parts.count == 2 {
             versions[String(parts[0])] = UInt32(parts[1])
         }
+        return true
     }
 
     /// The current time of its clock; nil without a recent reading.
@@ -113,9 +118,11 @@ final class PeerState {
 
     func needsPulse(now: Instant, interval: Span) -> Bool { now - lastSent >= interval && main.count == 0 }
 
-    func write(_ message: PeerMessage, isBulk: Bool, frameBytesMax: Int) {
-        if isBulk { bulk.write(message) } else { main.write(message) }
-        if (isBulk ? bulk : main).count >= frameBytesMax { closeFrame(isBulk: isBulk) }
+    @inline(__always)
+    func write(isBulk: Bool, frameBytesMax: Int, _ encode: (inout ByteWriter) -> Void) {
+        guard isConnected else { return }
+        if isBulk { encode(&bulk) } else { encode(&main) }
+        if (isBulk ? bulk.count : main.count) >= frameBytesMax { closeFrame(isBulk: isBulk) }
     }
 
     func takeFrames(for peer: NodeID, now: Instant, into frames: inout [EngineOutputs.PeerFrame]) {
@@ -135,7 +142,7 @@ final class PeerState {
             bulk = ByteWriter(reserving: 0)
         } else if !isBulk, main.count > 0 {
             closed.append((main.bytes, false))
-            main = ByteWriter(reserving: 1_024)
+            main = ByteWriter(reserving: min(max(960, main.count), 32 << 10))
         }
     }
 }
@@ -146,12 +153,11 @@ extension Engine {
 
     /// Old entries for a follower that is far behind use the bulk stream, so that heartbeats do not wait.
     func send(_ message: Message, of group: GroupID, to peer: NodeID, isBulk: Bool = false) {
-        post(.raft(group, message), to: peer, isBulk: isBulk)
+        peers[peer]?.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message, of: group) }
     }
 
     func post(_ message: PeerMessage, to peer: NodeID, isBulk: Bool = false) {
-        guard let link = peers[peer], link.isConnected else { return }
-        link.write(message, isBulk: isBulk, frameBytesMax: settings.frameBytesMax)
+        peers[peer]?.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message) }
     }
 
     func broadcast(_ message: PeerMessage) {
@@ -159,7 +165,7 @@ extension Engine {
     }
 
     func closeFrames() {
-        for peer in peers.order { peers[peer]?.takeFrames(for: peer, now: now, into: &outputs.frames) }
+        for (peer, link) in zip(peers.order, peers.all) { link.takeFrames(for: peer, now: now, into: &outputs.frames) }
         clients.takeFrames(into: &outputs.clientFrames)
     }
 
@@ -186,6 +192,7 @@ extension Engine {
         }
         for crashNotice in crashGuard.introduction(now: now) { post(.crashNotice(crashNotice), to: peer) }
         reporter.repeatAll()
+        reviewEverything()
     }
 
     /// The connection to `peer` broke, so its process is probably gone: this node's groups stand for election soon.
@@ -241,26 +248,41 @@ extension Engine {
     public func received(_ frame: [UInt8], from peer: NodeID) throws(MalformedBytes) {
         hear(peer)
         var reader = ByteReader(frame)
-        while !reader.isAtEnd { take(try reader.readPeerMessage(), from: peer) }
+        while !reader.isAtEnd {
+            let tag: UInt8 = try reader.read()
+            // Nearly all are Raft's, and a `PeerMessage` is costly to copy.
+            if tag == PeerMessage.raftTag {
+                let group = GroupID(try reader.read())
+                take(try reader.readMessage(), of: group, from: peer)
+            } else {
+                take(try reader.readPeerMessage(tag: tag), from: peer)
+            }
+        }
+    }
+
+    private func take(_ message: Message, of group: GroupID, from peer: NodeID) {
+        guard let replica = replica(group) else { return }
+        if case .snapshot(let offer) = message, !isStaged(offer, in: replica) { return }
+        step(replica) { raft, outputs in raft.receive(message, from: peer, now: now, into: &outputs) }
     }
 
     private func take(_ message: PeerMessage, from peer: NodeID) {
         switch message {
-        case .raft(let group, let message):
-            guard let replica = replica(group) else { return }
-            if case .snapshot(let offer) = message, !isStaged(offer, in: replica) { return }
-            step(replica) { raft, outputs in raft.receive(message, from: peer, now: now, into: &outputs) }
+        case .raft(let group, let message): take(message, of: group, from: peer)
         case .pulse(let isImpaired): peers[peer]!.saidImpaired = isImpaired ? now : nil
         case .forward(let id, let hops, let request):
             guard id > peers[peer]?.newestForward ?? 0 else { return }
             peers[peer]?.newestForward = id
             admit(OpenRequest(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
         case .reply(let id, let response): forwardedReply(id, response, from: peer)
-        case .kinds(let kinds): peers[peer]?.runs(kinds)
+        case .kinds(let kinds): if peers[peer]!.runs(kinds) { reviewEverything() }
         case .problems(let json): problemList.heard(json, from: peer, now: now)
-        case .zone(let zone): membership.heard(zone, from: peer)
+        case .zone(let zone): if membership.heard(zone, from: peer) { coordinator.isAtRest = false }
         case .clock(let wall): peers[peer]?.clock = (wall, now)
         case .report(let reports): coordinator.heard(reports, now: now)
+        case .reportDigest(let digest):
+            if !coordinator.confirm(digest, of: peer, now: now, settings) { post(.reportsWanted, to: peer) }
+        case .reportsWanted: reporter.repeatAll()
         case .order(let order): obey(order)
         case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
         case .checkpointProgress(let group, let index, let bytes):

@@ -45,12 +45,13 @@ struct Comparison {
 /// If they still differ, the entity is quarantined, and the rest of the shard goes on. The journals' threads for bulk
 /// reads do the work.
 extension Engine {
-    func compareStates() {
+    func compareStates(among swept: ArraySlice<Replica>) {
         guard !isStopping, !disk.isImpaired else { return }
-        if let replica = replicas.first(where: { $0.comparison.round != nil }) { return compare(replica) }
-        for replica in replicas where isComparisonDue(replica) {
+        if let replica = comparedGroup.flatMap(replica), replica.comparison.round != nil { return compare(replica) }
+        for replica in swept where isComparisonDue(replica) {
             guard let index = appendComparisonPoint(to: replica) else { continue }
             replica.comparison.round = Round(point: index, begun: now)
+            comparedGroup = replica.group
             return
         }
     }

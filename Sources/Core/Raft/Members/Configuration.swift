@@ -124,37 +124,42 @@ struct ConfigurationHistory: Sendable {
         var configuration: Configuration
     }
 
-    /// Never empty: the first is that of the window's base.
-    private var records: [Record]
+    private var newest: Record
+    /// Usually empty. The first is that of the window's base.
+    private var earlier: [Record] = []
 
     init(_ configuration: Configuration, at index: LogIndex) {
-        records = [Record(index: index, configuration: configuration)]
+        newest = Record(index: index, configuration: configuration)
     }
 
-    var current: Configuration { records[records.count - 1].configuration }
+    var current: Configuration { newest.configuration }
     /// The entry that set `current`.
-    var currentIndex: LogIndex { records[records.count - 1].index }
+    var currentIndex: LogIndex { newest.index }
 
     /// The configuration in force at `index`, which is not before the window's base.
     func configuration(at index: LogIndex) -> Configuration {
-        for record in records.reversed() where record.index <= index { return record.configuration }
-        preconditionFailure("no configuration is known at \(index), before \(records[0].index)")
+        if newest.index <= index { return current }
+        for record in earlier.reversed() where record.index <= index { return record.configuration }
+        preconditionFailure("no configuration is known at \(index), before \((earlier.first ?? newest).index)")
     }
 
     mutating func append(_ configuration: Configuration, at index: LogIndex) {
         precondition(index > currentIndex, "configuration at \(index) after \(currentIndex)")
-        records.append(Record(index: index, configuration: configuration))
+        earlier.append(newest)
+        newest = Record(index: index, configuration: configuration)
     }
 
     /// Goes back to what was in force before `index`. True if that changes anything.
     mutating func truncate(from index: LogIndex) -> Bool {
-        let count = records.count
-        while records.count > 1, currentIndex >= index { records.removeLast() }
-        return records.count < count
+        let count = earlier.count
+        while currentIndex >= index, let record = earlier.popLast() { newest = record }
+        return earlier.count < count
     }
 
     /// Forgets what was superseded at or before `index`.
     mutating func trim(through index: LogIndex) {
-        while records.count > 1, records[1].index <= index { records.removeFirst() }
+        guard !earlier.isEmpty else { return }
+        if newest.index <= index { earlier = [] }
+        while earlier.count > 1, earlier[1].index <= index { earlier.removeFirst() }
     }
 }

@@ -72,9 +72,12 @@ extension RaftGroup {
         guard known < entries.count else { return false }
         guard let newConfigurations = verify(entries, from: known, after: previous, into: &outputs) else { return nil }
         if entries[known].index <= log.last.index { truncate(from: entries[known].index, into: &outputs) }
-        for position in known..<entries.count {
-            log.append(entries[position])
-            outputs.entries.append(entries[position])
+        for position in known..<entries.count { log.append(entries[position]) }
+        // Usually the journal gets the message's own array.
+        if known == 0, outputs.entries.isEmpty {
+            outputs.entries = entries
+        } else {
+            outputs.entries += entries[known...]
         }
         durability.countOutput()
         if !newConfigurations.isEmpty {

@@ -25,6 +25,7 @@ extension RaftGroup {
         let entry = Entry(
             following: log.last.checksum, term: term, index: log.last.index.next, type: type, payload: payload)
         log.append(entry)
+        if outputs.entries.isEmpty { outputs.entries.reserveCapacity(8) }
         outputs.entries.append(entry)
         durability.countOutput()
         uncommittedBytes += payload.count

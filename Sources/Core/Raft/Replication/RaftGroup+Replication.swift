@@ -14,10 +14,15 @@ extension RaftGroup {
         }
         let begins = startReadRound(into: &outputs)
         var shared = SharedBatch()
+        var replacesHeartbeat = !peers.isEmpty
         for slot in peers.indices {
-            let count = sendEntries(slot, sharing: &shared, into: &outputs)
+            let hasAcknowledgedAll = peers[slot].match.next == peers[slot].next
+            let count = peers[slot].next <= log.last.index ? sendEntries(slot, sharing: &shared, into: &outputs) : 0
             if begins, count == 0, !peers[slot].isLearner { sendHeartbeat(slot, into: &outputs) }
+            // Only a heartbeat reveals a lost message, or gets an answer from a peer whose disk is slow.
+            if count == 0 || !hasAcknowledgedAll || peers[slot].flow != .replicate { replacesHeartbeat = false }
         }
+        if replacesHeartbeat { heartbeatDeadline = now + settings.heartbeatInterval }
     }
 
     /// The entries of the last message, shared by peers that are equally far.
@@ -48,7 +53,8 @@ extension RaftGroup {
             guard peers[slot].bulkThrough == .zero else { break }
             if shared.from != peers[slot].next || shared.entries.isEmpty {
                 let batch = log.batch(
-                    from: peers[slot].next, entriesMax: settings.appendEntriesMax, bytesMax: settings.appendBytesMax)
+                    from: peers[slot].next, entriesMax: settings.appendEntriesMax, bytesMax: settings.appendBytesMax,
+                    newest: outputs.entries)
                 shared = SharedBatch(from: peers[slot].next, entries: batch.entries, bytes: batch.bytes)
             }
             sendAppend(slot, after: previous, entries: shared.entries, into: &outputs)
@@ -162,10 +168,10 @@ extension RaftGroup {
         case .replicate: break
         }
         if hasAdvanced {
-            advanceCommit(now: now, into: &outputs)
+            if commit < log.last.index { advanceCommit(now: now, into: &outputs) }
             // This may have committed the leader's own removal.
             guard role == .leader, slot < peers.count else { return }
-            finishTransfer(slot, into: &outputs)
+            if transfer != nil { finishTransfer(slot, into: &outputs) }
         }
         // Otherwise `replicate` sends, once for everything that arrived in a turn.
         if wasBlocked { sendEntries(slot, into: &outputs) }

@@ -1,0 +1,120 @@
+import HoldfastDirectory
+import HoldfastEntities
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+/// Groups at rest cost nothing, and wake without the sweep, which takes half a second for 150 shards.
+@Suite struct RestTests {
+    struct Alarm: Entity {
+        static let kind = "alarm"
+        static let commands: Commands<Self> = ["wind": Wind.self, "ring": Ring.self]
+        var rings = 0
+        enum Event: Codable, Sendable { case rang }
+        mutating func apply(_: Event) { rings += 1 }
+
+        struct Wind: Command {
+            func decide(_: Alarm) -> Decision<Event, Done> {
+                Decision.reply(Done()).after(.seconds(2), as: "bell", send: Ring())
+            }
+        }
+        struct Ring: Command { func decide(_: Alarm) -> Decision<Event, Done> { Decision(.rang) } }
+    }
+
+    private func cluster(shards: Int = 150, version: UInt32 = FormatVersion.newest) throws -> ThreeEngines {
+        try ThreeEngines(KindRuntime(Alarm.self), shards: shards, version: version)
+    }
+
+    /// Sends the command to 100 entities in one turn.
+    private func send(_ name: String, to cluster: ThreeEngines) throws {
+        for number in 0..<100 {
+            let command = EntityCommand(
+                kind: Alarm.kind, entity: Array("\(number)".utf8), name: name, payload: Array("{}".utf8), request: nil)
+            cluster.ask(.command(command))
+        }
+        try cluster.deliver()
+    }
+
+    private func committed(_ cluster: ThreeEngines) -> UInt64 {
+        cluster.engines.reduce(0) { $0 + $1.tally(of: Alarm.kind).counts.committed }
+    }
+
+    private func isStatusCurrent(_ cluster: ThreeEngines) throws -> Bool {
+        try #require(cluster.engines[0].clusterStatus()).shards.allSatisfy {
+            $0.owner != nil && $0.commit == cluster.engines[0].raft(of: $0.group)?.commit
+        }
+    }
+
+    @Test func `groups at rest send nothing, write nothing and are not visited`() throws {
+        let cluster = try cluster()
+        try send("ring", to: cluster)
+        try cluster.pass(.seconds(1))
+        (cluster.frames, cluster.batches) = ([], 0)
+        try cluster.pass(.seconds(10))
+        let aboutGroups = cluster.frames.joined().count {
+            switch $0 {
+            case .pulse, .clock, .zone, .kinds, .reportDigest: false
+            default: true
+            }
+        }
+        #expect(aboutGroups == 0 && cluster.batches == 0)
+        // One frame every 100 ms in each of six directions, and a few with digests.
+        #expect(cluster.frames.count <= 630)
+        #expect(cluster.engines.allSatisfy { $0.activeReplicas.isEmpty } && cluster.engines[0].coordinator.isAtRest)
+        #expect(cluster.engines.flatMap(\.replicas).allSatisfy { $0.journaledCommit == $0.raft.lastIndex })
+        #expect(try isStatusCurrent(cluster))
+    }
+
+    @Test func `one frame acknowledges all groups of a leader`() throws {
+        let cluster = try cluster(shards: 30)
+        cluster.frames = []
+        try send("ring", to: cluster)
+        let counts = cluster.frames.map { $0.count { if case .raft(_, .appendResponse) = $0 { true } else { false } } }
+        #expect(committed(cluster) == 100)
+        #expect(counts.count { $0 > 0 } == 6 && counts.reduce(0, +) > 50)
+    }
+
+    @Test func `timers of groups at rest fire on time`() throws {
+        let cluster = try cluster()
+        try send("wind", to: cluster)
+        try cluster.pass(.milliseconds(1_900))
+        #expect(committed(cluster) == 100)
+        try cluster.pass(.milliseconds(150))
+        #expect(committed(cluster) == 200)
+    }
+
+    @Test func `groups at rest replace a silent leader at once, and the coordinator plans again`() throws {
+        let cluster = try cluster()
+        let silent = NodeID(3)
+        #expect(cluster.engines[0].replicas.count { $0.raft.leader == silent } == 50)
+        cluster.loses = { sender, _ in sender == silent }
+        try cluster.pass(.milliseconds(800))
+        #expect(cluster.engines[0].replicas.allSatisfy { $0.raft.leader != nil && $0.raft.leader != silent })
+        #expect(!cluster.engines[0].coordinator.isAtRest)
+    }
+
+    @Test(arguments: [2, FormatVersion.third])
+    func `lost reports are repeated, and version 2 gets no digests`(version: UInt32) throws {
+        let cluster = try cluster(shards: 30, version: version)
+        cluster.loses = { _, message in if case .report = message { true } else { false } }
+        try send("ring", to: cluster)
+        try cluster.pass(.seconds(1))
+        #expect(try !isStatusCurrent(cluster))
+        cluster.loses = { _, _ in false }
+        try cluster.pass(.milliseconds(2_200))
+        #expect(try isStatusCurrent(cluster))
+        let hasDigests = cluster.frames.joined().contains { if case .reportDigest = $0 { true } else { false } }
+        #expect(hasDigests == (version > 2))
+    }
+
+    @Test func `the sweep finds a replica that nothing woke`() throws {
+        let cluster = try cluster()
+        for replica in cluster.engines[1].replicas { replica.journaledCommit = .zero }
+        try cluster.pass(.seconds(1))
+        #expect(cluster.engines[1].replicas.allSatisfy { $0.journaledCommit == $0.raft.commit })
+    }
+}

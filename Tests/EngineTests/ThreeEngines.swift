@@ -1,0 +1,111 @@
+import HoldfastDirectory
+import HoldfastJSON
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+/// Three nodes with instant disks and an instant network, which records what they send and write.
+final class ThreeEngines {
+    private(set) var engines: [Engine] = []
+    var frames: [[PeerMessage]] = []
+    var batches = 0
+    /// Whether the network loses a message.
+    var loses: (_ from: NodeID, PeerMessage) -> Bool = { _, _ in false }
+    private(set) var responses: [UInt64: Response] = [:]
+    private(set) var now = Instant(nanoseconds: 1_000_000_000)
+    private var logs: [GroupID: [LogIndex: Entry]] = [:]
+    private var lastToken: UInt64 = 0
+
+    /// - Parameter version: of the wire protocol.
+    init(_ runtime: KindRuntime, shards: Int, version: UInt32 = FormatVersion.newest) throws {
+        var settings = EngineSettings()
+        settings.checkpointInterval = .seconds(3_600)
+        for number in UInt64(1)...3 {
+            let (id, address) = (UniqueID(high: 1, low: number), try NodeAddress("node:\(number)"))
+            if number > 1 { try order(.join(file: id, name: "", address: address, startCounter: 1, process: id)) }
+            let identity = FileIdentity(
+                file: id, cluster: nil, node: nil, name: nil, starts: StartHistory(count: 1, process: id))
+            let engine = Engine(
+                recovery: Recovery(identity: identity), cluster: UniqueID(high: 2, low: 2),
+                node: NodeID(UInt32(number)), runtimes: [runtime], settings: settings, seed: number, now: now,
+                wall: wall)
+            if number == 1 { engine.found(name: "", address: address) } else { engine.adopt(name: "") }
+            for other in engines {
+                other.peerConnected(engine.node, startCounter: 1, version: UInt16(version))
+                engine.peerConnected(other.node, startCounter: 1, version: UInt16(version))
+            }
+            engines.append(engine)
+            try pass(.seconds(3))
+        }
+        try order(.registerKind(name: runtime.name, shards: shards, replication: nil))
+        try pass(.seconds(3))
+    }
+
+    private var wall: WallTime { WallTime(milliseconds: now.nanoseconds / 1_000_000) }
+
+    private func order(_ command: DirectoryCommand) throws {
+        let token = ask(.cluster(.directory(try JSON.encode(command))))
+        try deliver()
+        if case .document? = responses[token] { return }
+        Issue.record("the answer to \(command) is \(String(describing: responses[token]))")
+    }
+
+    /// Adds a request to the current turn of node 1.
+    @discardableResult
+    func ask(_ request: Request) -> UInt64 {
+        lastToken += 1
+        engines[0].request(request, token: lastToken)
+        return lastToken
+    }
+
+    func pass(_ span: Span) throws {
+        let end = now + span
+        try deliver()
+        while now < end {
+            now = now + .milliseconds(50)
+            for engine in engines {
+                engine.beginTurn(now: now, wall: wall)
+                engine.tick()
+            }
+            try deliver()
+        }
+    }
+
+    /// Performs all outputs until there are none.
+    func deliver() throws {
+        while try engines.count(where: flush) > 0 {}
+    }
+
+    private func flush(_ engine: Engine) throws -> Bool {
+        var outputs = EngineOutputs()
+        engine.flush(into: &outputs)
+        try #require(outputs.fault == nil)
+        for item in outputs.localResponses { responses[item.token] = item.response }
+        if let batch = outputs.batch {
+            for case .append(let group, let entries) in batch.operations {
+                for entry in entries { logs[group, default: [:]][entry.index] = entry }
+            }
+            batches += 1
+            engine.persisted()
+        }
+        for load in outputs.entryLoads {
+            let log = logs[load.group]!
+            engine.entriesLoaded(
+                load.group, for: load.peer, [log[load.from]!], previousTerm: log[load.from.previous]?.term ?? .zero)
+        }
+        for frame in outputs.frames { try deliver(frame, from: engine.node) }
+        return outputs.batch != nil || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty
+    }
+
+    private func deliver(_ frame: EngineOutputs.PeerFrame, from sender: NodeID) throws {
+        var (reader, writer) = (ByteReader(frame.bytes), ByteWriter())
+        var messages: [PeerMessage] = []
+        while !reader.isAtEnd { messages.append(try reader.readPeerMessage()) }
+        frames.append(messages)
+        for message in messages where !loses(sender, message) { writer.write(message) }
+        if writer.count > 0 { try engines[Int(frame.to.rawValue) - 1].received(writer.bytes, from: sender) }
+    }
+}
