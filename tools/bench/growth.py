@@ -33,35 +33,39 @@ def counters(run):
 
 
 def shards(run):
-    """100 and 1,000 shards against 10, on three nodes."""
-    counts = [20, 30] if run.options.quick else [100, 1_000]
-    for count in run.alternating(10, *counts):
-        with Holdfast(run, 3, count) as cluster:
-            cluster.load(256, 1)
-            cluster.measure(f"{count:,} shards", seconds=run.seconds + 1)
-    for count, goal in zip(counts, ["", "≥ 0.85"]):
-        run.ratio(f"{count:,} shards against 10: rate", f"{count:,} shards", "10 shards", goal)
+    """100 and 1,000 shards against 10 on three nodes, and 1,000 at rest.
+
+    The clusters take long to settle, so all three stay up. What the largest uses at rest slows the others.
+    """
+    middle, count = (20, 30) if run.options.quick else (100, 1_000)
+    with Holdfast(run, 3, count, has_http=True) as many:
+        with Holdfast(run, 3, middle, has_http=True) as some, Holdfast(run, 3, 10, has_http=True) as few:
+            for cluster in (many, some, few):
+                cluster.load(256, 1)
+            for cluster in run.alternating(many, few, some):
+                cluster.measure(f"{cluster.shards:,} shards", seconds=run.seconds + 1)
+        for number, goal in [(middle, ""), (count, "≥ 0.85")]:
+            run.ratio(f"{number:,} shards against 10: rate", f"{number:,} shards", "10 shards", goal)
+        rest(run, many)
 
 
-def rest(run):
-    """1,000 shards at rest on three nodes."""
-    # Shards write their checkpoints a minute after a change.
-    count, settling, seconds = (30, 1, 1) if run.options.quick else (1_000, 65, 10 * run.seconds)
-
+def rest(run, cluster):
     def totals():
-        metrics = "".join(cluster.get("/metrics", node) for node in range(3))
-        return (sum(map(float, re.findall(r"^holdfast_network_sent_bytes_total (\S+)", metrics, re.M))),
+        metrics = [cluster.get("/metrics", node) for node in range(cluster.nodes)]
+        return (sum(float(re.search(r"^holdfast_network_sent_bytes_total (\S+)", text, re.M)[1]) for text in metrics),
                 sum(process.figure("io", "write_bytes") for process in cluster.processes))
 
-    with Holdfast(run, 3, count, has_http=True) as cluster:
-        cluster.touch(10 * count)
-        time.sleep(settling)
-        before = totals()
-        sample = run.measure("a second at rest", cluster, lambda: Sample(timed(lambda: time.sleep(seconds)), 1))
-        sent, written = [(now - then) / seconds for now, then in zip(totals(), before)]
-    run.figure(f"{count:,} shards at rest on 3 nodes: % of a core", [100 * sample.cpu], "≤ 1")
-    run.figure(f"{count:,} shards at rest on 3 nodes: bytes written/s", [written], "0")
-    run.figure(f"{count:,} shards at rest on 3 nodes: bytes sent/s", [sent])
+    # Shards write their checkpoints a minute after a change.
+    settling, seconds = (1, 1) if run.options.quick else (65, 10 * run.seconds)
+    cluster.touch(10 * cluster.shards)
+    time.sleep(settling)
+    before = totals()
+    sample = run.measure("a second at rest", cluster, lambda: Sample(timed(lambda: time.sleep(seconds)), 1))
+    sent, written = [(now - then) / seconds for now, then in zip(totals(), before)]
+    work = f"{cluster.shards:,} shards at rest on 3 nodes"
+    run.figure(f"{work}: % of a core", [100 * sample.cpu], "≤ 1")
+    run.figure(f"{work}: bytes written/s", [written], "0")
+    run.figure(f"{work}: bytes sent/s", [sent])
 
 
 def rebuild(run):

@@ -87,7 +87,7 @@ end
 
 
 def http(run):
-    """HTTP at one of three nodes beside the native client, and at twice the rate that it can answer."""
+    """HTTP at one of three nodes beside the native client, and with callers paced for twice its capacity."""
     offered, probed_answers = [], []
 
     def wrk(connections, seconds, rate=None):
@@ -187,16 +187,20 @@ def read_models(run):
 
 def side_by_side(run, clusters, works):
     """Loads two clusters at once, so that other work on the machine slows both alike."""
-    (name, this), (other_name, other) = clusters.items()
-    with this, other, concurrent.futures.ThreadPoolExecutor() as pool:
-        list(pool.map(lambda cluster: cluster.load(256, 1), [this, other]))
-        for work, reads in works.items():
-            for _ in run.rounds:
-                list(pool.map(lambda key: clusters[key].measure(key, reads=reads), clusters))
-            run.ratio(f"{work}, {name} against {other_name}: processor time", name, other_name, field="cpu")
-            run.ratio(f"{work}, {name} against {other_name}: rate", name, other_name)
-            # Their profiles mix both load generators.
-            run.samples.clear()
+    def measure(name, work):
+        clusters[name].measure(f"{work}, {name}", seconds=4 * run.seconds, reads=works[work])
+
+    this, other = clusters
+    for _ in run.rounds:
+        with clusters[this], clusters[other], concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(lambda cluster: cluster.load(256, 1), clusters.values()))
+            for work in works:
+                list(pool.map(measure, clusters, [work] * 2))
+    for work in works:
+        for field, label in [("cpu", "processor time"), ("rate", "rate")]:
+            run.ratio(f"{work}, {this} against {other}: {label}", f"{work}, {this}", f"{work}, {other}", field=field)
+    # Their profiles mix both load generators.
+    run.samples.clear()
 
 
 def allocator(run):
