@@ -142,7 +142,8 @@ final class PeerState {
             bulk = ByteWriter(reserving: 0)
         } else if !isBulk, main.count > 0 {
             closed.append((main.bytes, false))
-            main = ByteWriter(reserving: min(max(960, main.count), 32 << 10))
+            // Keeps the storage, but not a burst's.
+            if main.count <= 128 << 10 { main.removeAll() } else { main = ByteWriter(reserving: 0) }
         }
     }
 }
