@@ -41,6 +41,7 @@ def shards(run):
     with Holdfast(run, 3, count, has_http=True) as many:
         with Holdfast(run, 3, middle, has_http=True) as some, Holdfast(run, 3, 10, has_http=True) as few:
             for cluster in (many, some, few):
+                cluster.touch(10 * count)
                 cluster.load(256, 1)
             for cluster in run.alternating(many, few, some):
                 cluster.measure(f"{cluster.shards:,} shards", seconds=run.seconds + 1)
@@ -55,10 +56,14 @@ def rest(run, cluster):
         return (sum(float(re.search(r"^holdfast_network_sent_bytes_total (\S+)", text, re.M)[1]) for text in metrics),
                 sum(process.figure("io", "write_bytes") for process in cluster.processes))
 
-    # Shards write their checkpoints a minute after a change.
-    settling, seconds = (1, 1) if run.options.quick else (65, 10 * run.seconds)
-    cluster.touch(10 * cluster.shards)
-    time.sleep(settling)
+    # Shards write their checkpoints a minute after a change, one after the other. Later writes count.
+    waited, seconds = (1, 1) if run.options.quick else (60, 10 * run.seconds)
+    time.sleep(waited)
+    last = None
+    while waited < 130 and last != (last := totals()[1]):
+        time.sleep(3)
+        waited += 3
+    run.figure("rest measured after the last command and its checkpoints, s", [waited])
     before = totals()
     sample = run.measure("a second at rest", cluster, lambda: Sample(timed(lambda: time.sleep(seconds)), 1))
     sent, written = [(now - then) / seconds for now, then in zip(totals(), before)]
