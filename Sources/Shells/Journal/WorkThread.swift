@@ -59,11 +59,12 @@ final class WorkThread: @unchecked Sendable {
     @discardableResult
     func submit(_ job: @escaping Job) -> Bool {
         pthread_mutex_lock(mutex)
-        defer { pthread_mutex_unlock(mutex) }
-        guard !isStopping else { return false }
-        jobs.append(job)
+        let isTaken = !isStopping
+        if isTaken { jobs.append(job) }
+        pthread_mutex_unlock(mutex)
+        // After the unlock, or the thread would wake only to wait for the mutex.
         pthread_cond_signal(arrival)
-        return true
+        return isTaken
     }
 
     /// Waits while `limit` jobs are queued, so that memory stays bounded. Not to be called from this thread.
