@@ -15,11 +15,16 @@ package protocol CallCarrier: AnyObject {
 
 /// Runs a `CallTable`: sends its attempts, calls its timer, and completes calls. Confined to its event loop.
 package final class Calls {
+    /// One for each `CallID.slot`. A struct, as an array allocates a wrapper for each bare closure.
+    private struct Completion {
+        var body: ((Response) -> Void)?
+    }
+
     private let loop: any EventLoop
     private let clock: MonotonicClock
     // Unchecked for speed: nothing calls out while one of these changes.
     @exclusivity(unchecked) private var table: CallTable
-    @exclusivity(unchecked) private var completions: [CallID: (Response) -> Void] = [:]
+    @exclusivity(unchecked) private var completions: [Completion] = []
     private var ticker: RepeatedTask?
     private var isPerforming = false
     /// Set before the first call, and released by `close`. Not weak, as an object with weak references is slower to
@@ -34,7 +39,8 @@ package final class Calls {
 
     package func begin(_ request: Request, timeout: Span, completion: @escaping (Response) -> Void) {
         let call = table.begin(request, to: carrier?.group(of: request), timeout: timeout, now: clock.now)
-        completions[call] = completion
+        if call.slot == completions.count { completions.append(Completion()) }
+        completions[call.slot].body = completion
         startTicking()
         perform()
     }
@@ -75,7 +81,9 @@ package final class Calls {
             if !(carrier?.send(request, to: shard, correlation: correlation) ?? false) {
                 table.unsent(correlation, now: clock.now)
             }
-        case .finish(let call, let response): completions.removeValue(forKey: call)?(response)
+        case .finish(let call, let response):
+            let completion = exchange(&completions[call.slot], with: Completion())
+            completion.body?(response)
         case .pause(let call, let pause):
             loop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) { [self] in
                 table.resume(call, now: clock.now)

@@ -23,7 +23,6 @@ final class ClusterLoop: CallCarrier {
         @exclusivity(unchecked) var frame = ByteWriter(reserving: 0)
         /// Frames have been queued since the last flush.
         var hasQueued = false
-        @exclusivity(unchecked) var correlations: Set<UInt64> = []
         /// Attempts on it went unanswered, so other nodes are preferred.
         var isDoubtful = false
         var backoff: Backoff
@@ -45,8 +44,12 @@ final class ClusterLoop: CallCarrier {
     }
     /// The connection to each group's owner, by the group's index in the map; set at its first use.
     @exclusivity(unchecked) private var ownerLinks: [NodeLink?] = []
+    /// The unanswered attempt of each call, by the call's slot.
+    @exclusivity(unchecked) private var attempts: [(correlation: UInt64, link: NodeLink)?] = []
     private(set) var map: ClusterMap?
-    private var kinds: [String: KindRecord] = [:]
+    private var kinds: [String: KindRecord] = [:] { didSet { lastKind = nil } }
+    /// Saves hashing the kind's name, as requests in a row mostly have the same one.
+    @exclusivity(unchecked) private var lastKind: KindRecord?
     private var addresses: [NodeID: String] = [:]
     /// The nodes that recoveries have given up. If they run again, what they answer is lost.
     private var lineage: [NodeID] = []
@@ -89,6 +92,7 @@ final class ClusterLoop: CallCarrier {
         calls.close()
         for key in links.keys.sorted() { links[key]!.connection?.close() }
         links = [:]
+        attempts = []
     }
 
     // MARK: Lines
@@ -119,7 +123,7 @@ final class ClusterLoop: CallCarrier {
             flushSoon()
         }
         connection.onFrame = { [self] frame in received(frame, on: link) }
-        connection.onReadCycleEnd = { [self] in flush() }
+        connection.onReadCycleEnd = { [self] in if isFlushScheduled { flush() } }
         connection.onClose = { [self] error in closed(link, error) }
         connection.connect()
     }
@@ -130,8 +134,7 @@ final class ClusterLoop: CallCarrier {
         link.isOpen = false
         link.frame.removeAll()
         link.hasQueued = false
-        let lost = link.correlations.sorted()
-        link.correlations = []
+        let lost = takeAttempts(on: link)
         calls.lost(lost)
         guard !isClosed else { return }
         let isWanted = seeds.contains(link.address) || addresses.values.contains(link.address.description)
@@ -149,7 +152,9 @@ final class ClusterLoop: CallCarrier {
         if link.frame.count + request.bytesMax > settings.clientFrameBytesMax { close(frameOf: link) }
         link.frame.write(correlation)
         link.frame.write(request)
-        link.correlations.insert(correlation)
+        let slot = CallTable.slot(of: correlation)
+        while attempts.count <= slot { attempts.append(nil) }
+        attempts[slot] = (correlation, link)
         if link.frame.count >= Self.frameBytes {
             send(frameOf: link)
         } else {
@@ -192,7 +197,9 @@ final class ClusterLoop: CallCarrier {
         if case .shard(let question) = request {
             return kinds[question.kind].map { GroupID($0.firstGroup.rawValue &+ question.shard) }
         }
-        return request.subject.flatMap { kinds[$0.kind]?.group(of: $0.entity) }
+        guard let (kind, entity) = request.subject else { return nil }
+        if lastKind?.name != kind { lastKind = kinds[kind] }
+        return lastKind?.group(of: entity)
     }
 
     private func ownerLink(of group: GroupID?) -> NodeLink? {
@@ -216,10 +223,7 @@ final class ClusterLoop: CallCarrier {
 
     private func flush() {
         isFlushScheduled = false
-        for key in links.keys.sorted() {
-            guard let link = links[key], link.isOpen else { continue }
-            send(frameOf: link)
-        }
+        for link in links.values where link.isOpen { send(frameOf: link) }
     }
 
     private func send(frameOf link: NodeLink) {
@@ -236,9 +240,7 @@ final class ClusterLoop: CallCarrier {
         link.hasQueued = true
         guard link.connection?.send(bytes) ?? false else {
             // The queue is full: the requests in the frame were not sent, and may go to another node.
-            let lost = link.correlations.sorted()
-            link.correlations = []
-            return calls.lost(lost)
+            return calls.lost(takeAttempts(on: link))
         }
     }
 
@@ -248,7 +250,7 @@ final class ClusterLoop: CallCarrier {
             while !reader.isAtEnd {
                 let correlation: UInt64 = try reader.read()
                 let response = try reader.readResponse()
-                link.correlations.remove(correlation)
+                _ = takeAttempt(correlation)
                 link.isDoubtful = false
                 calls.answered(correlation, response)
             }
@@ -259,8 +261,19 @@ final class ClusterLoop: CallCarrier {
     }
 
     func noteTrouble(_ correlation: UInt64) {
-        for link in links.values where link.correlations.remove(correlation) != nil { link.isDoubtful = true }
+        takeAttempt(correlation)?.isDoubtful = true
         refreshIfStale()
+    }
+
+    /// Forgets an attempt, and returns its connection; nil if it is not under way.
+    private func takeAttempt(_ correlation: UInt64) -> NodeLink? {
+        let slot = CallTable.slot(of: correlation)
+        guard slot < attempts.count, attempts[slot]?.correlation == correlation else { return nil }
+        return attempts[slot].take()?.link
+    }
+
+    private func takeAttempts(on link: NodeLink) -> [UInt64] {
+        attempts.indices.compactMap { attempts[$0]?.link === link ? attempts[$0].take()?.correlation : nil }
     }
 
     // MARK: The map

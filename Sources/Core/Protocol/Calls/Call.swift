@@ -52,9 +52,12 @@ struct Call: Sendable {
 
     /// The call has ended: drops its payload, and ignores later answers.
     mutating func forget() {
-        request = .cluster(.status)
+        request = Self.placeholder
         correlation = nil
     }
+
+    /// Shared, as each new `Request` allocates.
+    private static let placeholder = Request.cluster(.status)
 
     /// The request as the next attempt sends it.
     mutating func attempt(_ correlation: UInt64, now: Instant) -> Request {
@@ -179,6 +182,9 @@ struct Call: Sendable {
 /// One request of a caller, over all its attempts.
 public struct CallID: Hashable, Sendable {
     let rawValue: UInt64
+
+    /// A small index, which no other call has until this one's `finish` is taken from the outputs.
+    package var slot: Int { CallTable.slot(of: rawValue) }
 }
 
 /// What a `CallTable` asks of its shell, which drains these after every step and performs them in order.

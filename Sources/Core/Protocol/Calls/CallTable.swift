@@ -26,8 +26,7 @@ public struct CallTable: Sendable {
     private struct Slot {
         var id: CallID
         var call: Call
-        /// Its call has ended, and the slot can be reused.
-        var isFree = false
+        var hasEnded = false
     }
 
     /// The most shards that are remembered while none of their calls is under way.
@@ -43,7 +42,14 @@ public struct CallTable: Sendable {
     }
 
     /// The next thing to do; nil if there is nothing.
-    public mutating func nextOutput() -> CallOutput? { outputs.popFirst() }
+    public mutating func nextOutput() -> CallOutput? {
+        let output = outputs.popFirst()
+        if case .finish(let call, _) = output { free.append(call.slot) }
+        return output
+    }
+
+    /// The `CallID.slot` of an attempt's call.
+    package static func slot(of correlation: UInt64) -> Int { Int(correlation >> 32) }
 
     // MARK: Steps
 
@@ -91,7 +97,7 @@ public struct CallTable: Sendable {
 
     /// Ends calls whose deadline has come, and makes another attempt where an answer is overdue.
     public mutating func tick(now: Instant) {
-        for position in slots.indices where !slots[position].isFree {
+        for position in slots.indices where !slots[position].hasEnded {
             let call = slots[position].call
             if call.deadline <= now {
                 finish(position, slots[position].call.expired(), now)
@@ -107,7 +113,7 @@ public struct CallTable: Sendable {
     /// Ends every call: the client is closing.
     public mutating func close(now: Instant) {
         for lane in lanes.keys { lanes[lane]?.waiting = [] }
-        for position in slots.indices where !slots[position].isFree {
+        for position in slots.indices where !slots[position].hasEnded {
             finish(position, slots[position].call.expired(), now)
         }
     }
@@ -130,7 +136,7 @@ public struct CallTable: Sendable {
     /// Finds the call that waits for this attempt's answer, and ends the wait; nil if the call has ended or has been
     /// retried since.
     private mutating func detach(_ correlation: UInt64) -> Int? {
-        let position = Int(correlation >> 32)
+        let position = Self.slot(of: correlation)
         guard slots.indices.contains(position), slots[position].call.correlation == correlation else { return nil }
         slots[position].call.correlation = nil
         return position
@@ -168,8 +174,11 @@ public struct CallTable: Sendable {
     /// Assigns a command's request id; false if its shard has too many under way.
     private mutating func number(_ position: Int) -> Bool {
         let shard = slots[position].call.shard
-        if lanes[shard] == nil { addLane(to: shard) }
-        guard let request = lanes[shard]?.begin(&generator) else { return false }
+        guard let lane = lanes.index(forKey: shard) else {
+            addLane(to: shard)
+            return number(position)
+        }
+        guard let request = lanes.values[lane].begin(&generator) else { return false }
         slots[position].call.identify(as: request)
         return true
     }
@@ -196,8 +205,8 @@ public struct CallTable: Sendable {
     }
 
     private func position(of id: CallID) -> Int? {
-        let position = Int(id.rawValue >> 32)
-        return slots.indices.contains(position) && slots[position].id == id && !slots[position].isFree ? position : nil
+        let position = id.slot
+        return slots.indices.contains(position) && slots[position].id == id && !slots[position].hasEnded ? position : nil
     }
 
     private mutating func add(_ call: consuming Call) -> Int {
@@ -212,8 +221,7 @@ public struct CallTable: Sendable {
 
     private mutating func remove(_ position: Int) {
         slots[position].call.forget()
-        slots[position].isFree = true
-        free.append(position)
+        slots[position].hasEnded = true
         count -= 1
     }
 }
