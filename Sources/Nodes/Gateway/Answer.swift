@@ -23,10 +23,16 @@ extension Answer {
         self.init(status: status, fields: [.contentType: type, .cacheControl: "no-store"], body: .bytes(bytes))
     }
 
+    init(_ status: HTTPResponse.Status = .ok, encoded json: [UInt8]) {
+        self.init(status: status, fields: Self.jsonFields, body: .bytes(json))
+    }
+
+    private static let jsonFields = Answer(type: "application/json", []).fields
+
     /// Traps if `value` cannot be encoded; the values passed here consist of numbers, text and checked JSON.
     init(_ status: HTTPResponse.Status = .ok, json value: some Encodable) {
         do throws(JSONError) {
-            self.init(status, type: "application/json", try JSON.encode(value))
+            self.init(status, encoded: try JSON.encode(value))
         } catch {
             preconditionFailure("\(type(of: value)) has no JSON: \(error)")
         }

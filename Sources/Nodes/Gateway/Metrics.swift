@@ -332,6 +332,11 @@ final class RequestDurations: Sendable {
     private struct Served {
         var nanoseconds: UInt64 = 0
         var buckets = [UInt64](repeating: 0, count: RequestDurations.bounds.count + 1)
+
+        mutating func add(_ time: UInt64, to bucket: Int) {
+            nanoseconds &+= time
+            buckets[bucket] += 1
+        }
     }
 
     private struct Key: Hashable {
@@ -344,13 +349,9 @@ final class RequestDurations: Sendable {
     private static let bounds = [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
 
     func record(_ route: String, _ status: HTTPResponse.Status, _ time: Duration) {
-        let nanoseconds = UInt64(max(0, time / .nanoseconds(1)))
+        let nanoseconds = UInt64(max(0, time.span.nanoseconds))
         let bucket = Self.bounds.firstIndex { Double(nanoseconds) <= $0 * 1e9 } ?? Self.bounds.count
-        served.withLock { served in
-            let key = Key(route: route, status: status.code)
-            served[key, default: Served()].nanoseconds &+= nanoseconds
-            served[key, default: Served()].buckets[bucket] += 1
-        }
+        served.withLock { $0[Key(route: route, status: status.code), default: Served()].add(nanoseconds, to: bucket) }
     }
 
     var samples: [Metric.Sample] {

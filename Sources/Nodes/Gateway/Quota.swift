@@ -31,32 +31,40 @@ final class Quota: Sendable {
 final class ShardQuota: Sendable {
     private struct State {
         var all = 0
-        var byShard: [ShardID: Int] = [:]
-        /// The number of shards of each kind, which never changes.
-        var shards: [String: Int]
+        /// The requests of each shard.
+        var counts: [Int] = []
+        /// Where each kind's shards are in `counts`. Their number never changes.
+        var shards: [String: Range<Int>] = [:]
         var isLookingUp = false
+
+        mutating func add(_ kind: String, shards count: Int) {
+            guard shards[kind] == nil else { return }
+            shards[kind] = counts.count..<counts.count + count
+            counts += repeatElement(0, count: count)
+        }
     }
 
     private let slots: Int
     private let backend: any GatewayBackend
-    private let state: Mutex<State>
+    private let state = Mutex(State())
 
     init(_ slots: Int, _ backend: any GatewayBackend, shards: [String: Int] = [:]) {
         self.slots = slots
         self.backend = backend
-        state = Mutex(State(shards: shards))
+        state.withLock { for (kind, count) in shards { $0.add(kind, shards: count) } }
     }
 
     /// Runs `body` if the entity's shard may have another request.
     func with<Value: Sendable>(
         _ kind: String, _ id: [UInt8], _ body: () async throws -> Value
     ) async throws -> Value {
-        guard let count = shards(of: kind), let entity = try? EntityID(utf8: id) else { return try await body() }
-        let shard = ShardID(kind: kind, number: entity.shard(of: count))
+        guard let shards = shards(of: kind), let entity = try? EntityID(utf8: id) else { return try await body() }
+        let shard = ShardID(kind: kind, number: entity.shard(of: shards.count))
+        let position = shards.lowerBound + shard.number
         let isAdmitted = state.withLock { state in
-            guard state.byShard[shard, default: 0] < max(1, 4 * (slots - state.all)) else { return false }
+            guard state.counts[position] < max(1, 4 * (slots - state.all)) else { return false }
             state.all += 1
-            state.byShard[shard, default: 0] += 1
+            state.counts[position] += 1
             return true
         }
         guard isAdmitted else {
@@ -67,22 +75,21 @@ final class ShardQuota: Sendable {
         defer {
             state.withLock { state in
                 state.all -= 1
-                let left = state.byShard[shard, default: 1] - 1
-                state.byShard[shard] = left > 0 ? left : nil
+                state.counts[position] -= 1
             }
         }
         return try await body()
     }
 
     /// Nil until the cluster has answered. A kind's first requests are therefore not counted.
-    private func shards(of kind: String) -> Int? {
-        if let count = state.withLock({ $0.shards[kind] }) { return count }
+    private func shards(of kind: String) -> Range<Int>? {
+        if let shards = state.withLock({ $0.shards[kind] }) { return shards }
         // One look-up at a time, as clients may send any number of unknown kinds.
         guard !state.withLock({ exchange(&$0.isLookingUp, with: true) }) else { return nil }
         Task {
             let map = try? await backend.clusterMap(timeout: .seconds(1))
             state.withLock { state in
-                for kind in map?.kinds ?? [] { state.shards[kind.name] = kind.shards }
+                for kind in map?.kinds ?? [] { state.add(kind.name, shards: kind.shards) }
                 state.isLookingUp = false
             }
         }

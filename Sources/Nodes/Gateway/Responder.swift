@@ -27,7 +27,7 @@ final class Responder: Sendable {
     let date = DateField()
     private let shards: ShardQuota
     private let browsers: BrowserPolicy
-    private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max))
+    private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"
     private let requestIDCount = Atomic<UInt64>(0)
 
     /// - Parameter isLoopbackOnly: whether only the loopback address protects it, without tokens or client certificates.
@@ -98,10 +98,10 @@ final class Responder: Sendable {
 
     /// The id to find a request by in answers and logs: the client's key, or a generated one.
     private func requestID(_ fields: HTTPFields) -> String {
-        if let key = fields[.idempotencyKey], Limits.requestKeyBytes.contains(key.utf8.count), key.isVisibleASCII {
+        if let key = fields.value(of: .idempotencyKey), Limits.requestKeyBytes.contains(key.utf8.count), key.isVisibleASCII {
             return key
         }
-        return "\(requestIDPrefix)-\(requestIDCount.wrappingAdd(1, ordering: .relaxed).newValue)"
+        return requestIDPrefix + String(requestIDCount.wrappingAdd(1, ordering: .relaxed).newValue)
     }
 
     private func complete(_ result: Labelled, _ requestID: String, _ fields: HTTPFields, after time: Duration) -> Answer
@@ -153,7 +153,7 @@ final class Responder: Sendable {
         try browsers.checkHost(head)
         var caller: AccessCaller?
         if let access, let role = operation.role {
-            caller = try access.admit(head.headerFields[.authorization], for: role)
+            caller = try access.admit(head.headerFields.value(of: .authorization), for: role)
             try caller?.limits.check(target, operation.scope)
         }
         guard !StableName.isReserved(target.kind) else {

@@ -24,13 +24,13 @@ struct AnswerHead {
     var connection: String?
 
     func write(to buffer: inout ByteBuffer) {
-        buffer.writeString("HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
+        buffer.writeString(status == .ok ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
         for field in fields { buffer.write(field.name.rawName, field.value) }
         buffer.write("Date", date)
         switch framing {
         // A 204 has no Content-Length, and a 304 has no body (RFC 9110 §8.6).
         case .length where status == .noContent || status == .notModified: break
-        case .length(let length): buffer.write("Content-Length", "\(length)")
+        case .length(let length): buffer.write("Content-Length", String(length))
         case .chunks: buffer.write("Transfer-Encoding", "chunked")
         case .untilClose, .none: break
         }
@@ -42,9 +42,9 @@ struct AnswerHead {
 extension ByteBuffer {
     fileprivate mutating func write(_ name: String, _ value: String) {
         writeString(name)
-        writeString(": ")
+        writeStaticString(": ")
         writeString(value)
-        writeString("\r\n")
+        writeStaticString("\r\n")
     }
 
     /// One chunk of a body (§7.1).

@@ -89,7 +89,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// Called when the client has disconnected. Its request is still carried out.
     private func abandon() {
-        guard var exchange = exchange.take() else { return }
+        guard let exchange = exchange.take() else { return }
         exchange.releaseSlot(in: responder.requests)
         exchange.body.fail(.incomplete)
         exchange.closeStream()
@@ -178,7 +178,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         case .head(let head):
             exchange = Exchange(head, responder)
             if let error = acquireSlot() { refuse(error) }
-        case .body(let part): exchange?.body.append(part.readableBytesView)
+        case .body(let part): part.withUnsafeReadableBytes { exchange?.body.append($0) }
         case .end:
             if case .answered = exchange?.stage ?? .answered { return finishExchange() }
             exchange?.hasArrived = true
@@ -207,7 +207,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         exchange = nil
         waitingSince = .now()
         lastInput = waitingSince
-        parse()
+        if input.readableBytes > 0 { parse() }
         advance()
     }
 
@@ -250,13 +250,16 @@ final class ConnectionHandler: ChannelDuplexHandler {
         exchange?.stage = .working
         hasTask = true
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        loop.executor.run { [responder, loop] in await Self.work(on: request, responder, loop, bound) }
+        let arrived = try? exchange?.body.result?.get()
+        loop.executor.run { [responder, loop] in await Self.work(on: request, arrived, responder, loop, bound) }
     }
 
+    /// - Parameter arrived: the body, if it is complete already.
     private static func work(
-        on request: HTTPRequest, _ responder: Responder, _ loop: GatewayLoop, _ bound: NIOLoopBound<ConnectionHandler>
+        on request: HTTPRequest, _ arrived: [UInt8]?, _ responder: Responder, _ loop: GatewayLoop, _ bound: NIOLoopBound<ConnectionHandler>
     ) async {
         let answer = await responder.answer(request, on: loop) { () throws(GatewayError) in
+            if let arrived { return arrived }
             let body = try await withUnsafeContinuation { bound.value.awaitBody($0) }.get()
             if let error = bound.value.acquireSlot() { throw error }
             return body
@@ -300,7 +303,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private func write(_ answer: Answer, _ bytes: [UInt8]) {
         // The connection may have ended.
         guard context != nil, let exchange else { return }
-        let isStream = answer.fields[.contentType] == EventStream.fields[.contentType]
+        let isStream = exchange.isHead && answer.fields[.contentType] == EventStream.fields[.contentType]
         var buffer = begin(answer, isStream ? .none : .length(bytes.count))
         if !exchange.isHead { buffer.writeBytes(bytes) }
         finish(with: buffer)
@@ -308,7 +311,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// Encodes the head of the answer. The request then no longer counts towards `requestsMax`.
     private func begin(_ answer: Answer, _ framing: AnswerHead.Framing) -> ByteBuffer {
-        var buffer = ByteBuffer()
+        // Room for a head and a receipt.
+        var buffer = ByteBufferAllocator().buffer(capacity: 512)
         guard let exchange else { return buffer }
         // The unread rest of a body may be too long to skip, or never arrive.
         let leavesTooMuch =
@@ -321,15 +325,15 @@ final class ConnectionHandler: ChannelDuplexHandler {
             status: answer.status, fields: answer.fields, framing: framing, date: responder.date.text,
             connection: isLast ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)
         head.write(to: &buffer)
-        self.exchange?.releaseSlot(in: responder.requests)
-        self.exchange?.keepsAlive = !isLast
+        exchange.releaseSlot(in: responder.requests)
+        exchange.keepsAlive = !isLast
         return buffer
     }
 
     /// Writes the end of the answer, and closes the connection if it is the last one.
     private func finish(with buffer: ByteBuffer) {
         guard let context, let exchange else { return }
-        self.exchange?.stage = .answered
+        exchange.stage = .answered
         // The gateway may have started to shut down while a long answer was written.
         guard exchange.keepsAlive, state == .open else { return close(after: buffer) }
         context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
@@ -356,7 +360,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     private func beginStream(_ answer: Answer, _ stream: EventStream) {
         guard let context, let exchange else { return }
-        self.exchange?.stage = .streaming(stream)
+        exchange.stage = .streaming(stream)
         context.writeAndFlush(wrapOutboundOut(begin(answer, exchange.isHTTP10 ? .untilClose : .chunks)), promise: nil)
     }
 

@@ -1,7 +1,7 @@
 internal import HTTPTypes
 
 /// A request that has arrived at least in part, and how far its answer is.
-struct Exchange {
+final class Exchange {
     enum Stage {
         /// No task has started to answer it.
         case waiting(HTTPRequest)
@@ -44,12 +44,12 @@ struct Exchange {
     }
 
     /// Counts the request towards the limit of concurrent requests, once. False if that is reached.
-    mutating func acquireSlot(in requests: Quota) -> Bool {
+    func acquireSlot(in requests: Quota) -> Bool {
         hasSlot = hasSlot || requests.acquire(isLimited: isLimited)
         return hasSlot
     }
 
-    mutating func releaseSlot(in requests: Quota) {
+    func releaseSlot(in requests: Quota) {
         if hasSlot { requests.release() }
         hasSlot = false
     }

@@ -1,9 +1,8 @@
 internal import HTTPTypes
-internal import NIOCore
 
 /// Parses a request's first line and fields, and derives the body's length and whether the connection stays open (RFC
 /// 9112 §3, §6, §9).
-struct RequestHead {
+final class RequestHead {
     enum BodyLength: Equatable {
         case known(Int)
         case chunked
@@ -29,18 +28,26 @@ struct RequestHead {
         .authorization, .contentLength, .contentType, .idempotencyKey, .lastEventID, .origin, .fetchSite,
     ]
 
+    /// Names as most clients write them, which saves checking them and converting them to small letters.
+    private static let commonNames: [HTTPField.Name] = [
+        .hostField, .contentType, .contentLength, .idempotencyKey, .authorization, .accept, .acceptEncoding, .userAgent,
+        .connection,
+    ]
+
     var request: HTTPRequest {
         HTTPRequest(method: method, scheme: "http", authority: targetHost ?? host, path: target, headerFields: fields)
     }
 
     /// `method SP request-target SP HTTP-version` (§3)
-    init(line: ByteBufferView, targetBytesMax: Int) throws(GatewayError) {
-        let parts = line.split(separator: 0x20, omittingEmptySubsequences: false)
-        guard parts.count == 3, let method = HTTPRequest.Method(String(decoding: parts[0], as: UTF8.self)) else {
+    init(line: [UInt8], targetBytesMax: Int) throws(GatewayError) {
+        guard line.count(where: { $0 == 0x20 }) == 2, let first = line.firstIndex(of: 0x20),
+            let last = line.lastIndex(of: 0x20),
+            let method = HTTPRequest.Method(String(decoding: line[..<first], as: UTF8.self))
+        else {
             throw .malformed(
                 "the first line of an HTTP request is METHOD, TARGET and VERSION with one blank between them")
         }
-        let version = Array(parts[2])
+        let (path, version) = (line[(first + 1)..<last], Array(line[(last + 1)...]))
         guard version.count == 8, version.starts(with: "HTTP/".utf8), let major = version[5].hexDigit, major < 10,
             version[6] == UInt8(ascii: "."),
             let minor = version[7].hexDigit, minor < 10
@@ -50,28 +57,29 @@ struct RequestHead {
                 .httpVersionNotSupported, "version-not-supported",
                 "this is HTTP/\(major).\(minor); HTTP/1.1 and HTTP/1.0 are served")
         }
-        guard !parts[1].isEmpty, parts[1].allSatisfy({ $0 > 0x20 && $0 != 0x7F }) else {
+        guard !path.isEmpty, path.allSatisfy({ $0 > 0x20 && $0 != 0x7F }) else {
             throw .malformed("the target of the request has a character that must be written as % and two digits")
         }
-        guard let target = String(validating: parts[1], as: UTF8.self) else {
+        guard let target = String(utf8: path) else {
             throw .malformed("the target of the request is not UTF-8")
         }
-        guard parts[1].count <= targetBytesMax else { throw .targetTooLong }
+        guard path.count <= targetBytesMax else { throw .targetTooLong }
         self.method = method
         self.target = target
         isHTTP10 = minor == 0
         keepsAlive = !isHTTP10
-        try readTarget()
+        fields.reserveCapacity(8)
+        try readTarget(path)
     }
 
     /// The four forms of a target (§3.2).
-    private mutating func readTarget() throws(GatewayError) {
+    private func readTarget(_ bytes: ArraySlice<UInt8>) throws(GatewayError) {
         if method == .connect { return }
-        if target.utf8.contains(UInt8(ascii: "#")) {
+        if bytes.contains(UInt8(ascii: "#")) {
             throw .malformed(
                 "the target of the request has a #, which begins what is not sent; write %23 if it belongs to the name")
         }
-        if target.utf8.first == UInt8(ascii: "/") || target == "*" && method == .options { return }
+        if bytes.first == UInt8(ascii: "/") || target == "*" && method == .options { return }
         guard let scheme = target.firstRange(of: "://"),
             ["http", "https"].contains(target[..<scheme.lowerBound].lowercased())
         else {
@@ -86,12 +94,11 @@ struct RequestHead {
     // MARK: Fields
 
     /// `field-name ":" OWS field-value OWS` (§5)
-    static func field(_ line: ByteBufferView) throws(GatewayError) -> HTTPField {
+    static func field(_ line: [UInt8]) throws(GatewayError) -> HTTPField {
         guard line.first != 0x20, line.first != 0x09 else {
             throw .malformed("a header field goes on in a second line, which HTTP has given up")
         }
-        guard let colon = line.firstIndex(of: UInt8(ascii: ":")), line[..<colon].allSatisfy(\.isTokenByte),
-            let name = HTTPField.Name(String(decoding: line[..<colon], as: UTF8.self))
+        guard let colon = line.firstIndex(of: UInt8(ascii: ":")), let name = name(line[..<colon])
         else { throw .malformed("a header field is a NAME, a colon right behind it, and a value") }
         let value = line[(colon + 1)...]
         guard value.allSatisfy(\.isFieldByte) else {
@@ -100,13 +107,19 @@ struct RequestHead {
         return HTTPField(name: name, value: value.trimmed)
     }
 
-    mutating func add(_ line: ByteBufferView) throws(GatewayError) {
+    private static func name(_ bytes: ArraySlice<UInt8>) -> HTTPField.Name? {
+        let text = String(decoding: bytes, as: UTF8.self)
+        if let common = commonNames.first(where: { $0.rawName == text }) { return common }
+        return bytes.allSatisfy(\.isTokenByte) ? HTTPField.Name(text) : nil
+    }
+
+    func add(_ line: [UInt8]) throws(GatewayError) {
         let field = try Self.field(line)
         guard field.name.canonicalName != "host" else {
             guard host == nil else { throw .malformed("the request has more than one Host") }
             return host = field.value
         }
-        if Self.singletons.contains(field.name), fields.contains(field.name) {
+        if fields.contains(field.name), Self.singletons.contains(field.name) {
             throw .malformed(
                 "the request has \(field.name) more than once: which one counts cannot be told, and nothing happened")
         }
@@ -114,10 +127,10 @@ struct RequestHead {
     }
 
     /// Called after the last field.
-    mutating func finish() throws(GatewayError) {
+    func finish() throws(GatewayError) {
         try checkHost()
         length = try bodyLength()
-        if let words = fields[.connection]?.lowercased() {
+        if let words = fields.value(of: .connection)?.lowercased() {
             let words = words.split(separator: ",").map(\.trimmed)
             keepsAlive = !words.contains("close") && (!isHTTP10 || words.contains("keep-alive"))
         }
@@ -136,7 +149,7 @@ struct RequestHead {
             guard isHTTP10 else { throw .malformed("the request has no Host, which HTTP/1.1 requires") }
             return
         }
-        guard host.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && !"/?#@\\\"<>^`{|}".utf8.contains($0) }) else {
+        guard host.utf8.allSatisfy(\.isHostByte) else {
             throw .malformed("the Host of the request is no host")
         }
     }
@@ -159,12 +172,21 @@ struct RequestHead {
             }
             return .chunked
         }
-        guard let text = fields[.contentLength] else { return .known(0) }
+        guard let text = fields.value(of: .contentLength) else { return .known(0) }
         guard !text.isEmpty, text.utf8.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }) else {
             throw .malformed("the Content-Length of the request is no number")
         }
         // Too large for an integer, and so over the limit for bodies, which reports it.
         return .known(Int(text) ?? .max)
+    }
+}
+
+extension UInt8 {
+    fileprivate var isHostByte: Bool {
+        switch Unicode.Scalar(self) {
+        case "/", "?", "#", "@", "\\", "\"", "<", ">", "^", "`", "{", "|", "}": false
+        default: self > 0x20 && self < 0x7F
+        }
     }
 }
 

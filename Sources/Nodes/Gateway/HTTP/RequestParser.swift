@@ -90,16 +90,13 @@ struct RequestParser {
             (bytesLeft, fieldsLeft) = (bytesMax, fieldsMax)
             state = .fields(try RequestHead(line: line, targetBytesMax: bytesMax))
         }
-        while let line = try fieldLine(&input), case .fields(var head) = state {
+        while let line = try fieldLine(&input), case .fields(let head) = state {
             if line.isEmpty {
                 try head.finish()
                 bytesLeft = bytesMax
                 state = if case .known(let length) = head.length { .sized(length) } else { .chunkSize }
                 return head
             }
-            // Resets the state first, so that the fields are not copied on every change.
-            state = .requestLine
-            defer { state = .fields(head) }
             try head.add(line)
         }
         return nil
@@ -142,14 +139,14 @@ struct RequestParser {
 
     /// Detects other protocols early, as they may never send a line end.
     private func checkBeginning(_ input: ByteBuffer) throws(GatewayError) {
-        guard let first = input.readableBytesView.first, !first.isTokenByte, first != 0x0D, first != 0x0A else {
+        guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self), !first.isTokenByte, first != 0x0D, first != 0x0A else {
             return
         }
         throw .malformed("this is no HTTP request: it begins with the byte \(first)")
     }
 
     /// Reads a line of the head, the trailers or a chunk's header, within their common limit.
-    private mutating func fieldLine(_ input: inout ByteBuffer) throws(GatewayError) -> ByteBufferView? {
+    private mutating func fieldLine(_ input: inout ByteBuffer) throws(GatewayError) -> [UInt8]? {
         guard let line = try line(&input, within: bytesLeft, .fieldsTooLarge) else { return nil }
         bytesLeft -= line.count
         guard !line.isEmpty else { return line }
@@ -162,27 +159,27 @@ struct RequestParser {
     /// The next line without its line end; nil if that has not arrived.
     private mutating func line(
         _ input: inout ByteBuffer, within limit: Int, _ tooLong: @autoclosure () -> GatewayError
-    ) throws(GatewayError) -> ByteBufferView? {
-        let view = input.readableBytesView
-        guard let end = view[(view.startIndex + scanned)...].firstIndex(of: 0x0A) else {
-            scanned = view.count
+    ) throws(GatewayError) -> [UInt8]? {
+        let found = input.withUnsafeReadableBytes { [scanned] in $0[scanned...].firstIndex(of: 0x0A) }
+        guard let end = found else {
+            scanned = input.readableBytes
             // The carriage return may have arrived without the line feed.
-            guard view.count <= limit + 1 else { throw tooLong() }
+            guard scanned <= limit + 1 else { throw tooLong() }
             return nil
         }
         scanned = 0
-        guard end > view.startIndex, view[end - 1] == 0x0D else {
+        guard end > 0, input.getInteger(at: input.readerIndex + end - 1) == UInt8(0x0D) else {
             throw .malformed(
                 "a line of the request ends with a line feed alone; HTTP's end with carriage return and line feed")
         }
-        let line = view[view.startIndex..<(end - 1)]
-        guard line.count <= limit else { throw tooLong() }
-        input.moveReaderIndex(forwardBy: line.count + 2)
-        return line
+        guard end - 1 <= limit else { throw tooLong() }
+        defer { input.moveReaderIndex(forwardBy: end + 1) }
+        // A copy, as an array is much faster to read than a view of the buffer.
+        return input.getBytes(at: input.readerIndex, length: end - 1)
     }
 
     /// `1*HEXDIG [ chunk-ext ]` (§7.1).
-    private static func chunkSize(_ line: ByteBufferView) throws(GatewayError) -> Int {
+    private static func chunkSize(_ line: [UInt8]) throws(GatewayError) -> Int {
         let digits = line.prefix { $0.hexDigit != nil }
         let rest = line[digits.endIndex...].drop { $0 == 0x20 || $0 == 0x09 }
         guard !digits.isEmpty, rest.isEmpty || rest.first == UInt8(ascii: ";"), rest.allSatisfy(\.isFieldByte) else {

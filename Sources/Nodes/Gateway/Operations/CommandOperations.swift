@@ -74,10 +74,10 @@ private func command(_ request: APIRequest) async throws -> Answer {
                 body.insert(
                     contentsOf: #","unfinished":"#.utf8 + JSONValue.string(error.message).serialized(),
                     at: body.count - 1)
-                return Answer(.accepted, type: "application/json", body)
+                return Answer(.accepted, encoded: body)
             }
         }
-        return Answer(type: "application/json", json(of: receipt))
+        return Answer(encoded: json(of: receipt))
     case .refused(let json, let message): throw GatewayError.refused(message, json: json)
     case .notCommitted(let failure):
         // Without the kind's code, this node cannot tell a query from a command.
@@ -94,7 +94,7 @@ private func command(_ request: APIRequest) async throws -> Answer {
 }
 
 private func idempotencyKey(_ fields: HTTPFields) throws(Failure) -> RequestID? {
-    guard let text = fields[.idempotencyKey] else { return nil }
+    guard let text = fields.value(of: .idempotencyKey) else { return nil }
     guard text.isVisibleASCII else {
         throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters")
     }
@@ -125,13 +125,19 @@ private func expectedRevision(_ fields: HTTPFields) throws(GatewayError) -> UInt
 private func json(of receipt: Receipt<[UInt8]>) -> [UInt8] {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(128 + receipt.reply.count)
-    bytes += #"{"reply":"#.utf8
+    func append(_ label: StaticString, _ value: String = "") {
+        var value = value
+        label.withUTF8Buffer { bytes += $0 }
+        value.withUTF8 { bytes += $0 }
+    }
+    append(#"{"reply":"#)
     bytes += receipt.reply
     // A kind's name needs no escaping.
-    bytes +=
-        #","receipt":{"shard":"\#(receipt.shard)","index":\#(receipt.index.rawValue),"term":\#(receipt.term.rawValue),"#
-        .utf8
-    bytes += #""revision":\#(receipt.revision)}}"#.utf8
+    append(#","receipt":{"shard":""#, receipt.shard.description)
+    append(#"","index":"#, String(receipt.index.rawValue))
+    append(#","term":"#, String(receipt.term.rawValue))
+    append(#","revision":"#, String(receipt.revision))
+    append("}}")
     return bytes
 }
 

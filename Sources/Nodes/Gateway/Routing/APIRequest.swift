@@ -88,7 +88,7 @@ struct APIRequest: Sendable {
         if let coding = fields[.contentEncoding], coding.lowercased() != "identity" {
             throw unsupported("not be compressed")
         }
-        guard let type = fields[.contentType] else {
+        guard let type = fields.value(of: .contentType) else {
             guard fields[.transferEncoding] != nil || fields[.contentLength] ?? "0" != "0" else { return }
             throw unsupported("be JSON: send Content-Type: application/json")
         }
@@ -101,7 +101,17 @@ struct APIRequest: Sendable {
     }
 }
 
+extension HTTPFields {
+    /// Like the subscript, which is slow for a field that is present. Not for cookies, which have another separator.
+    func value(of name: HTTPField.Name) -> String? {
+        var found: String?
+        for field in self where field.name == name { found = found.map { "\($0), \(field.value)" } ?? field.value }
+        return found
+    }
+}
+
 extension HTTPField.Name {
+    static let hostField = HTTPField.Name("Host")!
     static let contentTypeOptions = HTTPField.Name("X-Content-Type-Options")!
     static let fetchSite = HTTPField.Name("Sec-Fetch-Site")!
     static let idempotencyKey = HTTPField.Name("Idempotency-Key")!
@@ -112,6 +122,15 @@ extension HTTPField.Name {
 }
 
 extension String {
+    /// Nil unless the bytes are UTF-8. Faster than `init(validating:as:)` for ASCII.
+    init?(utf8 bytes: ArraySlice<UInt8>) {
+        if bytes.allSatisfy({ $0 < 0x80 }) {
+            self.init(decoding: bytes, as: UTF8.self)
+        } else {
+            self.init(validating: bytes, as: UTF8.self)
+        }
+    }
+
     /// Proxies may change or drop other bytes in a header field.
     var isVisibleASCII: Bool { utf8.allSatisfy { (0x21...0x7E).contains($0) } }
 }

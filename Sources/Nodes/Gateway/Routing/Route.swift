@@ -43,12 +43,16 @@ final class Route: Sendable {
         entries = operations.map { ($0, .name) }
     }
 
-    fileprivate func matches(_ parts: [Substring.UTF8View]) -> Bool {
+    /// - Parameter parts: where the path's segments are in `bytes`.
+    fileprivate func matches(_ parts: [Range<Int>], of bytes: [UInt8]) -> Bool {
         parts.count == segments.count
-            && zip(segments, parts).allSatisfy { segment, part in
-                if case .fixed(let text) = segment { return part.elementsEqual(text.utf8) }
+            && parts.indices.allSatisfy { index in
+                switch segments[index] {
+                case .fixed(let text): parts[index].count == text.utf8.count && bytes[parts[index]].elementsEqual(text.utf8)
                 // An empty id is malformed, not an unknown path.
-                return !part.isEmpty || segment == .id
+                case .id: true
+                default: !parts[index].isEmpty
+                }
             }
     }
 
@@ -111,46 +115,55 @@ struct RequestTarget: Sendable {
     /// Parses the request target of RFC 9112 §3.2.
     /// - Throws: 404 for an unknown path, 400 for one that cannot be decoded.
     init(_ text: String, or applicationRoutes: [Route] = []) throws(GatewayError) {
-        var path = Substring(text)
+        var text = text
         // The absolute form, which servers must accept.
-        if path.utf8.first != UInt8(ascii: "/"), let scheme = path.firstRange(of: "://") {
-            path = path[scheme.upperBound...].drop { $0 != "/" && $0 != "?" }
+        if text.utf8.first != UInt8(ascii: "/"), let scheme = text.firstRange(of: "://") {
+            text = String(text[scheme.upperBound...].drop { $0 != "/" && $0 != "?" })
         }
-        var queryText = Substring()
-        if let separator = path.utf8.firstIndex(of: UInt8(ascii: "?")) {
-            queryText = path[path.utf8.index(after: separator)...]
-            path = path[..<separator]
-        }
-        let parts = (path.isEmpty ? "/" : path).utf8.split(
-            separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        if text.isEmpty || text.utf8.first == UInt8(ascii: "?") { text = "/" + text }
+        let bytes = text.withUTF8 { Array($0) }
+        let end = bytes.firstIndex(of: UInt8(ascii: "?")) ?? bytes.count
+        let parts = Self.segments(of: bytes, before: end)
         guard
-            let route = Route.all.first(where: { $0.matches(parts) })
-                ?? applicationRoutes.first(where: { $0.matches(parts) })
+            let route = Route.all.first(where: { $0.matches(parts, of: bytes) })
+                ?? applicationRoutes.first(where: { $0.matches(parts, of: bytes) })
         else {
+            let path = String(decoding: bytes[..<end], as: UTF8.self)
             throw GatewayError(
                 .notFound, "not-found", "there is nothing at \(path.prefix(200)); /openapi.json lists what there is")
         }
         self.route = route
         for (segment, part) in zip(route.segments, parts) {
             switch segment {
-            case .kind: kind = try Self.decodedText(part, "the kind")
-            case .id: id = try Self.decoded(part, "the entity id")
-            case .name, .command, .query: name = try Self.decodedText(part, "the command")
-            case .parameter(let name): parameters[name] = try Self.decodedText(part, name)
+            case .kind: kind = try Self.decodedText(bytes[part], "the kind")
+            case .id: id = Array(try Self.decoded(bytes[part], "the entity id"))
+            case .name, .command, .query: name = try Self.decodedText(bytes[part], "the command")
+            case .parameter(let name): parameters[name] = try Self.decodedText(bytes[part], name)
             case .fixed: break
             }
         }
-        query = try Self.items(queryText)
+        if end < bytes.count { query = try Self.items(bytes[(end + 1)...]) }
     }
 
-    private static func items(_ text: Substring) throws(GatewayError) -> [QueryItem] {
+    private static func segments(of bytes: [UInt8], before end: Int) -> [Range<Int>] {
+        var parts: [Range<Int>] = []
+        parts.reserveCapacity(8)
+        var start = 0
+        for index in 0...end where index == end || bytes[index] == UInt8(ascii: "/") {
+            parts.append(start..<index)
+            start = index + 1
+        }
+        return parts
+    }
+
+    private static func items(_ text: ArraySlice<UInt8>) throws(GatewayError) -> [QueryItem] {
         var items: [QueryItem] = []
-        for part in text.split(separator: "&") {
-            let halves = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            let name = try decodedText(halves[0].utf8, "a query parameter", plus: UInt8(ascii: " "))
+        for part in text.split(separator: UInt8(ascii: "&")) {
+            let halves = part.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
+            let name = try decodedText(halves[0], "a query parameter", plus: UInt8(ascii: " "))
             let value =
                 halves.count == 2
-                ? try decodedText(halves[1].utf8, "the query parameter \(name)", plus: UInt8(ascii: " ")) : ""
+                ? try decodedText(halves[1], "the query parameter \(name)", plus: UInt8(ascii: " ")) : ""
             guard !items.contains(where: { $0.name == name }) else {
                 throw .malformed("the query parameter \(name) is given twice")
             }
@@ -159,10 +172,10 @@ struct RequestTarget: Sendable {
         return items
     }
 
-    private static func decodedText(_ text: Substring.UTF8View, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
+    private static func decodedText(_ text: ArraySlice<UInt8>, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
         throws(GatewayError) -> String
     {
-        guard let decoded = String(validating: try decoded(text, what, plus: plus), as: UTF8.self) else {
+        guard let decoded = String(utf8: try decoded(text, what, plus: plus)) else {
             throw .malformed("\(what) is not UTF-8")
         }
         return decoded
@@ -171,10 +184,11 @@ struct RequestTarget: Sendable {
     /// Decodes percent-encoding (RFC 3986 §2.1).
     /// - Parameter plus: the meaning of a plus sign. In a query it is a space, as curl, Python's `urlencode` and
     ///   browsers' `URLSearchParams` write it (URL standard, application/x-www-form-urlencoded).
-    private static func decoded(_ text: Substring.UTF8View, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
-        throws(GatewayError) -> [UInt8]
+    private static func decoded(_ text: ArraySlice<UInt8>, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
+        throws(GatewayError) -> ArraySlice<UInt8>
     {
-        var bytes: [UInt8] = []
+        guard text.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") }) else { return text }
+        var bytes: ArraySlice<UInt8> = []
         var rest = text
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "%") else {
