@@ -14,6 +14,14 @@ import Testing
         #expect(program.next(to: 2)?.number == 2)
     }
 
+    @Test func `a call keeps its slot until the shell has taken its end`() {
+        var program = Program()
+        let first = program.begin(.increment())
+        program.table.answered(program.sent[0].correlation, .done, now: program.now)
+        let (second, third) = (program.begin(.increment()), program.begin(.increment()))
+        #expect([first.slot, second.slot, third.slot] == [0, 1, 0])
+    }
+
     @Test func `a shard that does not answer closes only its own window`() {
         var program = Program()
         for _ in 0..<Session.openMax { #expect(program.next(to: 1) != nil) }
