@@ -62,6 +62,30 @@ struct FileStatus: Hashable, Sendable {
     func isSameFile(as other: FileStatus) -> Bool { device == other.device && inode == other.inode }
 }
 
+/// Linux's `statx`, which can leave out a file's times. After `stat` has read them, Linux 6.13 and later give the
+/// next write a new time, and the next flush may have to write the inode too.
+private struct Statx: Sendable {
+    private typealias Function =
+        @convention(c) @Sendable (Int32, UnsafePointer<CChar>, Int32, UInt32, UnsafeMutableRawPointer?) -> Int32
+    private let function: Function
+
+    /// Nil if the system lacks or forbids the call. Swift's modules of the C library do not declare it.
+    static let available: Statx? = {
+        guard let symbol = dlsym(dlopen(nil, RTLD_LAZY), "statx") else { return nil }
+        let statx = Statx(function: unsafeBitCast(symbol, to: Function.self))
+        return statx.status("/") == nil ? nil : statx
+    }()
+
+    func status(_ path: String) -> FileStatus? {
+        // `STATX_INO | STATX_SIZE`, and `struct statx` as words. Both are the same on all architectures.
+        let wanted: UInt32 = 0x100 | 0x200
+        return withUnsafeTemporaryAllocation(of: UInt64.self, capacity: 32) { words in
+            guard function(AT_FDCWD, path, 0, wanted, words.baseAddress) == 0 else { return nil }
+            return FileStatus(device: words[17], inode: words[4], bytes: Int(clamping: words[5]))
+        }
+    }
+}
+
 /// The file system of this machine.
 struct LocalFileSystem: FileSystem {
     func makeFolder(_ path: String) throws(JournalError) {
@@ -90,6 +114,7 @@ struct LocalFileSystem: FileSystem {
     func size(_ path: String) -> Int? { status(path)?.bytes }
 
     func status(_ path: String) -> FileStatus? {
+        if let statx = Statx.available { return statx.status(path) }
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
         // Only compared with each other, so a bit cast will do.
