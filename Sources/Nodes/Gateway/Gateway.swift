@@ -15,7 +15,9 @@ public import ServiceLifecycle
 public final class Gateway: Service {
     private let responder: Responder
     /// The number of event loops. Each request is read, answered and written on its connection's loop.
-    private static let threadsMax = 4
+    ///
+    /// Half of the cores, as the node needs the others, and more loops pass it smaller batches.
+    private static var threadCount: Int { min(max(System.coreCount / 2, 1), 4) }
     private let entrance: GatewayPort
     private let listening = AsyncStream.makeStream(of: String.self)
 
@@ -54,7 +56,7 @@ public final class Gateway: Service {
     /// - Throws: `NodeError.listen` if the address cannot be used.
     public func run() async throws {
         defer { listening.continuation.finish() }
-        let threads = MultiThreadedEventLoopGroup(numberOfThreads: min(System.coreCount, Self.threadsMax))
+        let threads = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
         let listeners: [any Channel]
         do {
             let reservation: PortReservation

@@ -98,7 +98,9 @@ final class Responder: Sendable {
 
     /// The id to find a request by in answers and logs: the client's key, or a generated one.
     private func requestID(_ fields: HTTPFields) -> String {
-        if let key = fields.value(of: .idempotencyKey), Limits.requestKeyBytes.contains(key.utf8.count), key.isVisibleASCII {
+        if let key = fields.value(of: .idempotencyKey), Limits.requestKeyBytes.contains(key.utf8.count),
+            key.isVisibleASCII
+        {
             return key
         }
         return requestIDPrefix + String(requestIDCount.wrappingAdd(1, ordering: .relaxed).newValue)

@@ -206,7 +206,8 @@ public struct CallTable: Sendable {
 
     private func position(of id: CallID) -> Int? {
         let position = id.slot
-        return slots.indices.contains(position) && slots[position].id == id && !slots[position].hasEnded ? position : nil
+        return slots.indices.contains(position) && slots[position].id == id && !slots[position].hasEnded
+            ? position : nil
     }
 
     private mutating func add(_ call: consuming Call) -> Int {

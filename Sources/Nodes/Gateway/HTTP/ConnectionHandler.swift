@@ -256,7 +256,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// - Parameter arrived: the body, if it is complete already.
     private static func work(
-        on request: HTTPRequest, _ arrived: [UInt8]?, _ responder: Responder, _ loop: GatewayLoop, _ bound: NIOLoopBound<ConnectionHandler>
+        on request: HTTPRequest, _ arrived: [UInt8]?, _ responder: Responder, _ loop: GatewayLoop,
+        _ bound: NIOLoopBound<ConnectionHandler>
     ) async {
         let answer = await responder.answer(request, on: loop) { () throws(GatewayError) in
             if let arrived { return arrived }

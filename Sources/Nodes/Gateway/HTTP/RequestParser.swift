@@ -139,7 +139,9 @@ struct RequestParser {
 
     /// Detects other protocols early, as they may never send a line end.
     private func checkBeginning(_ input: ByteBuffer) throws(GatewayError) {
-        guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self), !first.isTokenByte, first != 0x0D, first != 0x0A else {
+        guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self), !first.isTokenByte, first != 0x0D,
+            first != 0x0A
+        else {
             return
         }
         throw .malformed("this is no HTTP request: it begins with the byte \(first)")

@@ -48,7 +48,8 @@ final class Route: Sendable {
         parts.count == segments.count
             && parts.indices.allSatisfy { index in
                 switch segments[index] {
-                case .fixed(let text): parts[index].count == text.utf8.count && bytes[parts[index]].elementsEqual(text.utf8)
+                case .fixed(let text):
+                    parts[index].count == text.utf8.count && bytes[parts[index]].elementsEqual(text.utf8)
                 // An empty id is malformed, not an unknown path.
                 case .id: true
                 default: !parts[index].isEmpty
