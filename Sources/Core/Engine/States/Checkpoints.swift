@@ -76,8 +76,8 @@ extension Engine {
         guard replica.isShard else { return false }
         if replica.shard!.hasScrubs || replica.shard!.dirtyBytes >= settings.checkpointBytes { return true }
         return !isAbsent
-            && (replica.shard!.dirtyEntries >= settings.checkpointEntries
-                || replica.shard!.dirtyEntities >= settings.checkpointEntities || replica.shard!.wantsCheckpoint)
+            && replica.shard!.needsCheckpoint(
+                entries: settings.checkpointEntries, entities: settings.checkpointEntities)
     }
 
     /// A node that stops writes a last checkpoint of its shards. This shortens the next start, and the journal shows

@@ -2,6 +2,11 @@ import HoldfastJSON
 public import HoldfastPrimitives
 
 extension ShardMachine {
+    /// Whether so much has changed, or a rebuild waits. `mutating`, so that a tick does not copy the machine.
+    package mutating func needsCheckpoint(entries: Int, entities count: Int) -> Bool {
+        dirtyEntries >= entries || entities.changed.count >= count || (!rebuildsWanted.isEmpty && wantsCheckpoint)
+    }
+
     /// Begins a checkpoint of the current state.
     ///
     /// Then load what `loadsForCheckpoint` returns until `makeCheckpoint` gives the checkpoint, write it, and call
