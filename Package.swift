@@ -194,7 +194,7 @@ let package = Package(
         .executableTarget(
             name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/bench/FixedWork"),
 
-        // The disk and SQLite alone, for tools/bench-peers.
+        // The disk and SQLite alone, for tools/measure.
         .executableTarget(
             name: "BenchLimits", dependencies: ["CHoldfastSQLite", "HoldfastJournal", "HoldfastPrimitives"],
             path: "tools/bench/Limits"),

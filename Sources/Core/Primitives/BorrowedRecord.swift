@@ -166,11 +166,9 @@ extension BorrowedRecord {
 
     /// Encodes a record whose fields are known to fit. Traps if one is too long.
     func encodedWithinLimits() -> [UInt8] {
-        let count = encodedBytes
-        return Array(unsafeUninitializedCapacity: count) { bytes, written in
-            write(to: bytes.baseAddress!)
-            written = count
-        }
+        var bytes = [UInt8](uninitializedCount: encodedBytes)
+        bytes.withUnsafeMutableBytes { write(to: $0.baseAddress!) }
+        return bytes
     }
 
     /// Writes the encoded record over the beginning of `buffer`, which grows if it must; nil as `encoded()`.

@@ -15,11 +15,9 @@ public struct ByteWriter: Sendable {
 
     @inline(never)
     private mutating func grow(by added: Int) {
-        let capacity = max(2 * count, count + added, 64)
-        storage = Array(unsafeUninitializedCapacity: capacity) { grown, length in
-            _ = grown.initialize(fromContentsOf: storage[..<count])
-            length = capacity
-        }
+        var grown = [UInt8](uninitializedCount: max(2 * count, count + added, 64))
+        storage[..<count].withUnsafeBytes { written in grown.withUnsafeMutableBytes { $0.copyMemory(from: written) } }
+        storage = grown
     }
 
     /// Traps for a number of more than 64 bits.
@@ -92,6 +90,16 @@ public struct ByteWriter: Sendable {
     }
 
     public mutating func removeAll() { count = 0 }
+}
+
+extension [UInt8] {
+    /// Bytes to write before they are read. The standard initializers look up metadata, which costs twice as much.
+    init(uninitializedCount count: Int) {
+        self = []
+        append(addingCapacity: count) { span in
+            span.withUnsafeMutableBufferPointer { _, initialized in initialized = count }
+        }
+    }
 }
 
 /// Bytes from outside that do not match their format.

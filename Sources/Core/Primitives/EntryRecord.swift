@@ -230,6 +230,7 @@ enum RecordSeal {
     }
 
     /// Whether the content is erased, or matches the skeleton's digest.
+    @inline(__always)
     static func isIntact(_ payload: UnsafeRawBufferPointer, skeleton: Int) -> Bool {
         if payload.count == skeleton + BlankRecord.tailBytes { return BlankRecord.hasCheck(payload) }
         let digest = UInt64(littleEndian: payload.loadUnaligned(fromByteOffset: skeleton - 8, as: UInt64.self))

@@ -267,7 +267,7 @@ struct Proposals: Sendable {
     /// One client's requests under way.
     struct ClientProposals: Sendable {
         /// As of the newest of them.
-        var opened: Int64
+        var opened: Int64 = .min
         var acknowledgedBelow: UInt64 = 0
         var count = 0
         fileprivate var highestNumber: UInt64 = 0
@@ -310,7 +310,7 @@ struct Proposals: Sendable {
         switch logged.record.proposal.request {
         case nil: break
         case .session(let request):
-            sessions[request.client, default: ClientProposals(opened: request.opened)].note(request)
+            sessions[request.client, default: ClientProposals()].note(request)
             numbered?[Numbered(request)] = pending
         case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = pending
         }
