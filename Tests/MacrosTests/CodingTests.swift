@@ -59,6 +59,25 @@ private enum Size: String, Codable { case small, large }
     @Query var kinds: Int { articles.count }
 }
 
+/// The built-in counter, as an application would declare it.
+@Entity("twin") private struct Twin {
+    var balance: Int64 = 0
+
+    enum Event { case incremented(by: Int64) }
+
+    mutating func apply(_ event: Event) {
+        switch event {
+        case .incremented(let amount): balance += amount
+        }
+    }
+
+    @Command func increment(by amount: Int64) -> Decision<Event, Int64> {
+        Decision(.incremented(by: amount), reply: balance + amount)
+    }
+
+    @Query var total: Int64 { balance }
+}
+
 @Suite struct CodingTests {
     private let parcels = ["", "plain", "\"quoted\"\n", "Grüße 🎉"].flatMap { text in
         [0, -1, Int.max, Int.min].map { number in
@@ -122,6 +141,24 @@ private enum Size: String, Codable { case small, large }
         let short = Array(#"{"article":"screws"}"#.utf8)
         #expect(try JSONCoder<Shelf.Put>().decode(short).count == 1)
         #expect(try JSON.decode(Shelf.Put.self, from: short).count == 1)
+    }
+
+    @Test func `a counter made by the macro has every shortcut of the built-in one`() throws {
+        func compare<BuiltIn: DirectJSON, Made: DirectJSON>(_ value: BuiltIn, _: Made.Type) throws {
+            let bytes = try JSON.encode(value)
+            #expect(try JSONCoder<BuiltIn>().encode(#require(BuiltIn.recognize(bytes))) == bytes)
+            #expect(try JSONCoder<Made>().encode(#require(Made.recognize(bytes))) == bytes)
+            #expect((BuiltIn.self is any AlwaysStorable.Type) == (Made.self is any AlwaysStorable.Type))
+            for place in bytes.indices {
+                var damaged = bytes
+                damaged[place] = UInt8(ascii: "?")
+                #expect(BuiltIn.recognize(damaged) == nil && Made.recognize(damaged) == nil)
+            }
+        }
+        try compare(Counter(), Twin.self)
+        try compare(Counter.Event.incremented(by: -12), Twin.Event.self)
+        try compare(Counter.Increment(by: 12), Twin.Increment.self)
+        try compare(Counter.Balance(), Twin.Total.self)
     }
 
     @Test func `only states of plain numbers are not tried before they are stored`() {

@@ -9,28 +9,30 @@ public struct Decision<Event, Reply> {
     public var reply: Reply
     /// What is to follow: messages, timers, effects.
     @inline(__always) package var actions: [Action] { chain?.all ?? [] }
-    private var chain: ActionChain?
+    @usableFromInline var chain: ActionChain?
     /// Why one of them cannot be recorded.
-    package var problem: Failure?
+    @usableFromInline package var problem: Failure?
+
+    // Inlinable, so that the compiler specializes them for an application's types as it does for the counter's.
 
     /// Events, none or some, and a reply.
-    public init(events: [Event], reply: Reply) {
+    @inlinable public init(events: [Event], reply: Reply) {
         self.events = events
         self.reply = reply
     }
 
     /// One event and a reply.
-    public init(_ event: Event, reply: Reply) {
+    @inlinable public init(_ event: Event, reply: Reply) {
         self.init(events: [event], reply: reply)
     }
 
     /// A reply; nothing changes.
-    public static func reply(_ reply: Reply) -> Decision { Decision(events: [], reply: reply) }
+    @inlinable public static func reply(_ reply: Reply) -> Decision { Decision(events: [], reply: reply) }
 }
 
 extension Decision where Reply == Done {
     /// Events, and no more to say than that they are done.
-    public init(_ events: Event...) { self.init(events: events, reply: Done()) }
+    @inlinable public init(_ events: Event...) { self.init(events: events, reply: Done()) }
 }
 
 /// The reply of a command that has nothing to say but that it is done. `{}` as JSON.
@@ -203,7 +205,7 @@ extension Decision {
 
 /// A decision's actions, in pages that its copies share. With one array, a chain of thousands of `tell` calls would copy
 /// all earlier actions at each call, and stall the node.
-private final class ActionChain: Equatable, Sendable {
+@usableFromInline final class ActionChain: Equatable, Sendable {
     private let earlier: ActionChain?
     private let page: [Action]
 
@@ -217,7 +219,7 @@ private final class ActionChain: Equatable, Sendable {
 
     var all: [Action] { earlier == nil ? page : sequence(first: self) { $0.earlier }.reversed().flatMap { $0.page } }
 
-    static func == (left: ActionChain, right: ActionChain) -> Bool { left.all == right.all }
+    @usableFromInline static func == (left: ActionChain, right: ActionChain) -> Bool { left.all == right.all }
 }
 
 /// Something to do outside the cluster, such as sending a mail: a value that is recorded, and that a program's handler

@@ -93,7 +93,9 @@ extension Command {
     public static var ignoresUnknownMembers: Bool { false }
 
     /// Decides without the context.
-    public func decide(_ entity: Target, in context: Context) throws(Refusal) -> Decision<Target.Event, Reply> {
+    @inlinable public func decide(_ entity: Target, in context: Context) throws(Refusal) -> Decision<
+        Target.Event, Reply
+    > {
         try decide(entity)
     }
 

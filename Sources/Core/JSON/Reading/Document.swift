@@ -80,19 +80,25 @@ final class Document {
     @inline(__always)
     private func isText(_ text: UnsafeBufferPointer<UInt8>, at index: Int) -> Bool {
         let token = tokens[index]
-        if token.kind == .escapedString {
-            // An escape is two to six times as long as its character.
-            guard token.length > text.count, token.length <= 6 * text.count else { return false }
-            return unescaped(bytes, token.range).elementsEqual(text)
-        }
+        if token.kind == .escapedString { return isText(text, escapedIn: token.range) }
         return text.count == Int(token.length) && bytes.has(UnsafeRawBufferPointer(text), at: Int(token.offset))
+    }
+
+    @inline(never)
+    private func isText(_ text: UnsafeBufferPointer<UInt8>, escapedIn range: Range<Int>) -> Bool {
+        // An escape is two to six times as long as its character.
+        range.count > text.count && range.count <= 6 * text.count && unescaped(bytes, range).elementsEqual(text)
     }
 
     /// The text of the string token at `index`.
     func text(at index: Int) -> String {
         let token = tokens[index]
         if token.kind == .escapedString { return String(decoding: unescaped(bytes, token.range), as: UTF8.self) }
-        return bytes.withUnsafeBufferPointer { String(decoding: $0[token.range], as: UTF8.self) }
+        return String(unsafeUninitializedCapacity: Int(token.length)) { text in
+            bytes.withUnsafeBufferPointer {
+                text.initialize(fromContentsOf: UnsafeBufferPointer(rebasing: $0[token.range]))
+            }
+        }
     }
 
     /// The bytes of the whole value at `index`, with a string's quotes.

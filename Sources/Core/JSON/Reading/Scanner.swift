@@ -66,7 +66,7 @@ struct Scanner {
                 throw unexpected(members == 0 ? "a key in quotes or `}`" : "a key in quotes")
             }
             try scanString()
-            let bits = bits(ofKey: tokens[tokens.count - 1])
+            let bits = bitsOfLastKey()
             sharedBits |= keyBits & bits
             keyBits |= bits
             skipSpace()
@@ -308,8 +308,10 @@ extension Scanner {
     private static let pairwiseMax = 16
 
     /// Keys with the same text share a bit, so `checkKeys` can skip an object whose keys share none.
+    /// Mutating, as the compiler would otherwise copy the scanner.
     @inline(__always)
-    private func bits(ofKey key: Token) -> UInt64 {
+    private mutating func bitsOfLastKey() -> UInt64 {
+        let key = tokens[tokens.count - 1]
         guard key.kind == .string else { return .max }
         let (first, length) = (Int(key.offset), Int(key.length))
         // For an empty key, both bytes are its closing quote.

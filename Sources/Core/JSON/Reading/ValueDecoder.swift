@@ -52,10 +52,10 @@ struct ObjectReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     /// In the order of the text, without keys that are not a `Key`.
     var allKeys: [Key] {
-        // An enumeration's case has one key, and a literal costs less than appending in generic code.
+        // An enumeration's case has one key, and in generic code appending costs more than an array of a known size.
         guard document.hasOneMember(object) else { return collectKeys() }
         guard let key = Key(stringValue: document.text(at: object + 1)) else { return [] }
-        return [key]
+        return Array(repeating: key, count: 1)
     }
 
     @inline(never)

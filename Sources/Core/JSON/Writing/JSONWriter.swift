@@ -10,7 +10,8 @@ public struct JSONWriter {
 
     init(form: JSON.Form = .text, reserving capacity: Int = 64) {
         self.form = form
-        bytes = Array(unsafeUninitializedCapacity: capacity) { _, _ in }
+        bytes = []
+        bytes.reserveCapacity(capacity)
     }
 
     consuming func take() -> [UInt8] { bytes }

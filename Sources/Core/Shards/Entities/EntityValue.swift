@@ -71,7 +71,12 @@ final class TypedValue<E: Entity>: EntityValue {
     }
 
     func encoded() throws(Unreadable) -> [UInt8] { try kind.encode(state: entity) }
-    func checked(after _: any EntityValue) throws(Unreadable) -> any EntityValue { try kind.verified(entity) }
+
+    func checked(after _: any EntityValue) throws(Unreadable) -> any EntityValue {
+        _ = try kind.verifiedSize(of: entity)
+        return self
+    }
+
     func detached() -> any EntityValue { self }
     func substitute() -> (state: [UInt8], events: [EventRun])? { nil }
 }
@@ -212,11 +217,15 @@ extension TypedKind {
         return json
     }
 
-    /// Writes and reads the whole state. That fails for an infinite sum, for example, or if it is nested too deeply.
     func verified(_ state: E) throws(Unreadable) -> TypedValue<E> {
+        TypedValue(state, of: self, bytes: try verifiedSize(of: state))
+    }
+
+    /// Writes and reads the whole state. That fails for an infinite sum, for example, or if it is nested too deeply.
+    func verifiedSize(of state: E) throws(Unreadable) -> Int {
         let json = try encode(state: state)
         do throws(JSONError) { _ = try states.decode(json) } catch { throw Unreadable(reason: "\(error)") }
-        return TypedValue(state, of: self, bytes: json.count)
+        return json.count
     }
 }
 

@@ -41,13 +41,16 @@ package enum EventArray {
         }
     }
 
-    /// Looks at 16 bytes at a time; the last block overlaps the one before.
+    /// Looks at eight bytes at a time; the last word overlaps the one before.
     private static func hasComma(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        let (comma, last) = (UInt8(ascii: ","), bytes.count - 16)
+        let (comma, last) = (UInt8(ascii: ","), bytes.count - 8)
         guard last >= 0 else { return bytes.contains(comma) }
-        for block in 0...bytes.count / 16 {
-            let part = bytes.loadUnaligned(fromByteOffset: min(16 * block, last), as: SIMD16<UInt8>.self)
-            if any(part .== comma) { return true }
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        for place in 0..<bytes.count / 8 + 1 {
+            let word =
+                bytes.loadUnaligned(fromByteOffset: min(8 &* place, last), as: UInt64.self) ^ (ones &* UInt64(comma))
+            // Commas are zero now, and the first zero byte gains its high bit by the subtraction.
+            if (word &- ones) & ~word & (ones << 7) != 0 { return true }
         }
         return false
     }

@@ -137,6 +137,8 @@ struct MessageChannel: Hashable, Sendable {
 
     static let slots = 8
 
+    /// Inlined, so that the caller need not copy the message.
+    @inline(__always)
     init(of message: EntityMessage) {
         kind = message.kind
         var id = message.id
