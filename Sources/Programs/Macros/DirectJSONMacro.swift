@@ -10,7 +10,14 @@ enum DirectJSONMacro: ExtensionMacro {
         in context: some MacroExpansionContext
     ) throws -> [ExtensionDeclSyntax] {
         guard !protocols.isEmpty else { return [] }
-        guard let body = try DirectCoding(declaration) else {
+        // Within a private type, the compiler refuses `recognize` unless its access is spelled out.
+        let isPrivate = context.lexicalContext.contains { outer in
+            guard !outer.is(ExtensionDeclSyntax.self), let type = outer.asProtocol((any DeclGroupSyntax).self) else {
+                return false
+            }
+            return type.modifiers.contains { $0.name.text.hasSuffix("private") }
+        }
+        guard let body = try DirectCoding(declaration, access: isPrivate ? "fileprivate " : nil) else {
             throw CodeError(
                 "@DirectJSON cannot know the JSON of a type with its own coding, raw values, property wrappers or constants that have a value: leave it out, and the type's Codable is used"
             )
@@ -26,16 +33,16 @@ struct DirectCoding {
     var isAlwaysStorable = false
 
     /// Nil if the JSON does not follow from the declaration alone.
-    init?(_ declaration: some DeclGroupSyntax) throws {
+    init?(_ declaration: some DeclGroupSyntax, access: String? = nil) throws {
         let own = declaration.declaredNames
         let codable: Set = ["CodingKeys", "init(from:)", "encode", "init(json:)", "write"]
         guard own.isDisjoint(with: codable) else { return nil }
         if let type = declaration.as(StructDeclSyntax.self) {
             guard let members = type.storedValues else { return nil }
-            self.init(members: members, access: declaration.access)
+            self.init(members: members, access: access ?? declaration.access)
         } else if let type = declaration.as(EnumDeclSyntax.self) {
             guard let cases = type.codedCases, !cases.isEmpty else { return nil }
-            self.init(cases: cases, access: declaration.access)
+            self.init(cases: cases, access: access ?? declaration.access)
         } else {
             throw CodeError("@DirectJSON is for structures and enumerations")
         }
