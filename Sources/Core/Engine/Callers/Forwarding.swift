@@ -8,21 +8,24 @@ internal import HoldfastShards
 /// Which group keeps an entity, and who probably leads it, as of the newest applied directory.
 struct Router {
     private(set) var kinds: [String: KindRecord] = [:]
+    /// Saves hashing the kind's name, as requests in a row mostly have the same one.
+    private var lastKind: KindRecord?
     /// Members of each group: those that the directory wants and those that were last reported.
     private(set) var replicas: [GroupID: [NodeID]] = [:]
     /// The last known leader of each group that has no replica here.
     fileprivate(set) var hints: [GroupID: NodeID] = [:]
 
     mutating func follow(_ directory: DirectoryState) {
-        kinds = [:]
+        (kinds, lastKind) = ([:], nil)
         for kind in directory.kinds { kinds[kind.name] = kind }
         for shard in directory.shards {
             replicas[shard.group] = shard.replicas + shard.reported.voters.filter { !shard.replicas.contains($0) }
         }
     }
 
-    func group(kind: String, entity: [UInt8]) -> GroupID? {
-        kinds[kind]?.group(of: entity)
+    mutating func group(kind: String, entity: [UInt8]) -> GroupID? {
+        if lastKind?.name != kind { lastKind = kinds[kind] }
+        return lastKind?.group(of: entity)
     }
 }
 
