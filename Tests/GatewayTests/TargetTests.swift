@@ -5,6 +5,11 @@ import Testing
 @testable import HoldfastGateway
 
 @Suite struct TargetTests {
+    @Test func `a combining mark does not hide the separator before it`() throws {
+        let query = try RequestTarget("/v1/cluster?a=\u{301}&\u{301}=b").query
+        #expect(query.map { [$0.name, $0.value] } == [["a", "\u{301}"], ["\u{301}", "b"]])
+    }
+
     @Test func `paths are decoded once, by segment`() throws {
         let target = try RequestTarget("/v1/entities/counter/a%2Fb%252F/increment?x=%20y&z")
         #expect((target.kind, target.id, target.name) == ("counter", Array("a/b%2F".utf8), "increment"))

@@ -123,6 +123,8 @@ public final class Cluster: ClusterAccess {
         return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout) }
     }
 
+    // Inlined, as each async call looks up the task's executor twice.
+    @inline(__always)
     private func untraced(_ request: Request, timeout: Duration) async -> Response {
         // A node would close the connection for a frame over its limit, and other calls would lose their answers.
         guard request.payloadBytes <= Limits.payloadBytesMax else {

@@ -104,7 +104,9 @@ final class RequestHead {
         guard value.allSatisfy(\.isFieldByte) else {
             throw .malformed("the header field \(name) has a control character")
         }
-        return HTTPField(name: name, value: value.trimmed)
+        // From text if possible, as `HTTPField` is slow to decode bytes.
+        return String(utf8: value.trimmed).map { HTTPField(name: name, value: $0) }
+            ?? HTTPField(name: name, value: value.trimmed)
     }
 
     private static func name(_ bytes: ArraySlice<UInt8>) -> HTTPField.Name? {
