@@ -279,7 +279,8 @@ struct CheckpointTests {
                 model[id] = table.add(EntitySlot(id: id, base: .notLoaded(revision: 0)))
             }
         }
-        #expect(table.memoryBytes == model.values.reduce(0) { $0 + table.slots[$1].size.memory })
+        let sum = model.values.reduce(0) { $0 + table.slots[$1].size().memory }
+        #expect(table.memoryBytes == sum)
     }
 
     @Test("lost leadership lets go of entities that only proposals held")

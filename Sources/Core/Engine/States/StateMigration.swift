@@ -41,8 +41,8 @@ private struct Pass {
 extension Engine {
     /// Enough to find the events of many entities in one pass through the log, and few enough not to delay callers.
     private static let migrationsAtOnce = 64
-    /// Events that are replayed between two ticks while callers wait. Commands lose the processor time that they take.
-    private static let replayedEventsPerTick = 2_000
+    /// Events that are replayed between two ticks while callers wait. They take about a fifth of the loop's time.
+    private static let replayedEventsPerTick = 1_500
 
     func migrateStates() {
         guard !isStopping, !disk.isImpaired else { return }
@@ -75,7 +75,8 @@ extension Engine {
     }
 
     private func advanceMigration(of replica: Replica) {
-        guard let migration = replica.migration.pass, !migration.isAsked else { return }
+        // No copy of the pass, or each entity would copy the list of those that wait.
+        guard replica.migration.pass?.isAsked == false else { return }
         while migrationBudget.events > 0, replica.migration.pass!.loading.count < Self.migrationsAtOnce,
             replica.shard!.dirtyEntities < settings.checkpointEntities,
             let entity = replica.migration.pass!.waiting.popLast()
@@ -84,10 +85,11 @@ extension Engine {
         }
         if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
         guard replica.migration.pass!.waiting.isEmpty, replica.migration.pass!.loading.isEmpty else { return }
-        if !migration.isLast {
+        if !replica.migration.pass!.isLast {
             replica.migration.pass!.isAsked = true
             read(
-                .states(at: .zero, after: migration.after), of: replica, for: Origin(caller: .migration(replica.group)))
+                .states(at: .zero, after: replica.migration.pass!.after), of: replica,
+                for: Origin(caller: .migration(replica.group)))
         } else if !replica.shard!.hasUnwrittenMigrations {
             replica.migration.pass = nil
             replica.migration.mark = replica.shard!.stateMark

@@ -174,7 +174,7 @@ extension ShardMachine {
     private mutating func keepMigrated(_ position: Int) {
         entities.markChanged(position)
         dirtyEntries += 1
-        dirtyBytes += entities.slots[position].size.bytes
+        dirtyBytes += entities.slots[position].size().bytes
         hasMigratedStates = true
     }
 

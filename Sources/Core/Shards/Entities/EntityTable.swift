@@ -31,16 +31,10 @@ struct EntityTable: Sendable {
     func position(of entity: [UInt8]) -> Int? { index.position(of: entity, in: slots) }
 
     /// Adds a slot for an entity without one.
-    mutating func add(_ slot: EntitySlot) -> Int {
-        let position: Int
-        if let reused = free.popLast() {
-            position = reused
-            slots[position] = slot
-        } else {
-            position = slots.count
-            slots.append(slot)
-        }
-        index.insert(slot.id, at: position)
+    mutating func add(_ slot: consuming EntitySlot) -> Int {
+        let position = free.popLast() ?? slots.count
+        if position < slots.count { slots[position] = slot } else { slots.append(slot) }
+        index.insert(slots[position].id, at: position)
         measure(position)
         return position
     }
@@ -69,7 +63,7 @@ struct EntityTable: Sendable {
     }
 
     private mutating func measure(_ position: Int) {
-        let size = slots[position].size
+        let size = slots[position].size()
         let memory = UInt32(clamping: size.memory)
         memoryBytes += Int(memory) - Int(slots[position].counted.memory)
         slots[position].counted = (UInt32(clamping: size.bytes), memory)
@@ -263,7 +257,8 @@ struct EntitySlot: Sendable {
     fileprivate static var overhead: Int { MemoryLayout<Self>.stride + 16 + 24 + 48 }
 
     /// The approximate bytes of its id and its state's JSON, and an estimate of all the memory that it takes.
-    var size: (bytes: Int, memory: Int) {
+    /// `mutating`, so that the call does not copy the slot.
+    mutating func size() -> (bytes: Int, memory: Int) {
         let own = unapplied.reduce(id.count) { $0 + $1.events.count }
         let memory = Self.overhead + own + 64 * unapplied.count
         switch base {
