@@ -3,7 +3,7 @@ internal import HoldfastNode
 internal import HoldfastProtocol
 
 /// A read model's schema in PostgreSQL: the application's tables, and the read model's position in each kind's feed.
-struct SchemaStore: SQLRowStore {
+struct SchemaStore: RowStore {
     let schema: String
     let connection: PostgreSQLConnection
     let build: String

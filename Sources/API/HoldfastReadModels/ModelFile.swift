@@ -3,7 +3,7 @@ package import GRDB
 internal import HoldfastNode
 
 /// The SQLite file of a read model: the author's tables, and their position in each kind's feed.
-struct ModelFile: SQLRowStore {
+struct ModelFile: RowStore {
     let path: String
     let writer: DatabaseQueue
     let build: String

@@ -79,15 +79,8 @@ extension ModelTables {
     }
 }
 
-/// A store that keeps positions and stopped changes in `ModelTables`.
-package protocol SQLRowStore: RowStore where Database: ModelTables {
-    /// Identifies one build of the rows. A process only writes to the build that it opened.
-    var build: String { get }
-    /// Runs `body` on the writing connection, outside of a transaction.
-    func run<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value
-}
-
-extension SQLRowStore {
+extension RowStore {
+    /// The position after the last applied change; `beginning` for a kind whose feed has not been read.
     package func position(of kind: String, from beginning: FeedPosition) async throws -> FeedPosition {
         try await run { database in
             try database.query("INSERT INTO holdfast_positions VALUES ($1, $2) ON CONFLICT DO NOTHING", kind, beginning)
@@ -100,6 +93,8 @@ extension SQLRowStore {
         return Set(rows.map { $0.number("shard") })
     }
 
+    /// Compares and sets the position, so that several writers apply each change once.
+    /// - Throws: `.overtaken` if another writer has moved the position, or the rows were rebuilt.
     package func move(_ kind: String, from start: FeedPosition, to end: FeedPosition, in database: Database) throws {
         let moved = try database.query(
             """
@@ -109,6 +104,7 @@ extension SQLRowStore {
         guard moved.count == 1 else { throw ModelFault.overtaken }
     }
 
+    /// Stores the changes at which shards wait, for operators.
     package func note(_ stops: [StoppedChange], of kind: String, in database: Database) throws {
         for change in stops {
             let event = change.item.event

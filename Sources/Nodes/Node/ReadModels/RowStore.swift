@@ -7,28 +7,18 @@ internal import HoldfastProtocol
 /// Rows and position change in one transaction, so each change is applied once, whenever a process is killed.
 package protocol RowStore: Sendable {
     /// The connection for an author's code.
-    associatedtype Database
+    associatedtype Database: ModelTables
 
     var place: StoreLocation { get }
     /// The version of the projection that made the rows.
     var version: Int { get }
+    /// Identifies one build of the rows. A process only writes to the build that it opened.
+    var build: String { get }
 
-    /// The position after the last applied change; `beginning` for a kind whose feed has not been read.
-    func position(of kind: String, from beginning: FeedPosition) async throws -> FeedPosition
-    /// The shards that wait at a failed change.
-    func stoppedShards(of kind: String) async throws -> Set<Int>
-
+    /// Runs `body` on the writing connection, outside of a transaction.
+    func run<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value
     /// Runs `body` in one transaction, which is rolled back if it throws.
     func transact(_ body: @escaping @Sendable (Database) throws -> Void) async throws
-    /// Compares and sets the position, so that several writers apply each change once.
-    /// - Throws: `.overtaken` if another writer has moved the position, or the rows were rebuilt.
-    func move(_ kind: String, from start: FeedPosition, to end: FeedPosition, in database: Database) throws
-    /// Stores the changes at which shards wait, for operators.
-    func note(_ stops: [StoppedChange], of kind: String, in database: Database) throws
-    /// These shards no longer wait.
-    func forgetStops(of shards: [Int], _ kind: String, in database: Database) throws
-    /// Changes that an operator has skipped.
-    func skippedChanges(of kind: String, in database: Database) throws -> Set<SkippedChange>
     /// Called before each change: later errors belong to it.
     func begin(_ item: FeedItem, in database: Database)
     /// Whether an error comes from the store or from a cancellation, and not from the change.
@@ -36,8 +26,6 @@ package protocol RowStore: Sendable {
 
     /// Whether these are still the current rows, neither deleted nor replaced.
     func isInPlace() async throws -> Bool
-    /// Whether a rebuild of the rows was requested.
-    func isRebuildWanted() async throws -> Bool
     /// Replaces these rows and positions by those of `other`, in one transaction.
     /// - Returns: false if readers prevented it; try again.
     func replace(with other: Self) async throws -> Bool
