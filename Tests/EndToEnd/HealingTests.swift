@@ -29,6 +29,8 @@ extension EndToEnd {
                 }
                 try #require(isRemoved, "\(new.endOfLog())")
                 #expect(try await stage.run(settle, at: new).exit == .code(0))
+                let log = try await stage.run(["cluster", "log"], at: new)
+                #expect(log.output.contains("--heal on node 4  remove  node "), "\(log)")
                 await nodes[1].stop()
                 #expect(try await stage.increment("alice", by: 1, at: new).line == "4")
             }

@@ -117,6 +117,9 @@ import Testing
         let list = try AccessList(file: file, logger: GatewayConfiguration(address: "").logger)
         func isAdmitted() -> Bool { (try? list.admit("Bearer \(token)", for: .write)) != nil }
         #expect(isAdmitted())
+        // An application's program has another name.
+        let advice = #expect(throws: GatewayError.self) { try list.admit(nil, for: .read) }
+        #expect(advice?.message.hasSuffix("the command `token create` makes one") == true)
         for nonsense in ["", "[]", #"{"tokens": [{"name": "a", "role": "read", "sha256": "00", "created": ""}]}"#] {
             try write(Array(nonsense.utf8))
             list.reload()

@@ -138,9 +138,9 @@ case_a_restore_says_what_it_leaves_out() {
     holdfast counter increment a --by 2 >/dev/null
     stop_node
     expect 0 "Nothing was made" holdfast journal restore --from data/journal.db --data new --until "$time" --dry-run
-    grep -qF "Left out: 1 records of 1 shards" "$output"
+    grep -qF "Left out: 1 record of 1 shard," "$output"
     [ ! -e new ]
-    expect 0 "Left out: 1 records" holdfast journal restore --from data/journal.db --data new --until "$time"
+    expect 0 "Left out: 1 record of" holdfast journal restore --from data/journal.db --data new --until "$time"
     start_node new
     expect 0 1 holdfast counter get a
     stop_node
@@ -160,7 +160,7 @@ case_a_trimmed_journal_restores_to_what_it_has() {
     holdfast counter increment a --by 100 >/dev/null
     expect 0 verified holdfast journal backup --data data --to backup.db
     stop_node
-    expect 0 "Left out: 1 records" holdfast journal restore --from backup.db --data new --until "$time"
+    expect 0 "Left out: 1 record of" holdfast journal restore --from backup.db --data new --until "$time"
     expect 65 "The oldest moment" holdfast journal restore --from backup.db --data other --until 2001-01-01T00:00:00Z
     start_node new
     expect 0 60 holdfast counter get a

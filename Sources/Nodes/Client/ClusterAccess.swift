@@ -41,7 +41,7 @@ extension ClusterAccess {
             }
             try? await clock.sleep(for: .milliseconds(50))
         }
-        throw Failure(.timedOut, "waited for \(count) members; \(up) are up")
+        throw Failure(.timedOut, "waited for \(counted(count, "member")); \(counted(up, "is", "are")) up")
     }
 
     /// Waits until every shard has an owner and all its replicas, so that the cluster survives the loss of any node.
@@ -72,6 +72,23 @@ extension ClusterAccess {
         try await document(.status, timeout)
     }
 
+    /// One node's map, and the status with the cluster's problems, or why no coordinator answers.
+    package func health(timeout: Duration) async throws(Failure) -> (ClusterMap, Result<ClusterStatus, Failure>) {
+        let map = try await clusterMap(timeout: timeout)
+        let lacksMajority = map.problems?.contains { $0.type == .noMajority } ?? false
+        do throws(Failure) {
+            var status = try await status(timeout: lacksMajority ? min(timeout, .seconds(2)) : timeout)
+            status.problems = status.problems ?? map.problems
+            // A client asks its nodes in turn, and during an upgrade only the newer ones have the list.
+            for _ in status.members where status.problems == nil {
+                status.problems = try? await clusterMap(timeout: .seconds(1)).problems
+            }
+            return (map, .success(status))
+        } catch {
+            return ((try? await clusterMap(timeout: .seconds(1))) ?? map, .failure(error))
+        }
+    }
+
     /// Changes the directory; returns the resulting map.
     public func change(_ command: DirectoryCommand, timeout: Duration = .seconds(10)) async throws(Failure)
         -> ClusterMap
@@ -86,9 +103,7 @@ extension ClusterAccess {
     private func document<D: Decodable>(_ request: ClusterRequest, _ timeout: Duration) async throws(Failure) -> D {
         try await perform(.cluster(request), timeout: timeout).decoded()
     }
-}
 
-extension ClusterAccess {
     /// Timers that were due before the cluster was restored from a backup, and wait for an operator; nil if there are
     /// none. Without those of shards that have no owner.
     package func heldTimers(_ status: ClusterStatus, timeout: Duration = .seconds(10)) async -> HeldTimers? {
@@ -106,23 +121,11 @@ extension ClusterAccess {
         return sum
     }
 
-    /// Releases the timers that were held since a restore.
-    /// - Returns: how many were due.
-    package func releaseTimers(timeout: Duration = .seconds(10)) async throws(Failure) -> Int {
-        let held = await heldTimers(try await status(timeout: timeout), timeout: timeout)
-        _ = try await change(.releaseTimers, timeout: timeout)
-        return held?.count ?? 0
-    }
-}
-
-extension ClusterAccess {
     /// The consumers whose positions the cluster stores.
     package func consumers(timeout: Duration = .seconds(10)) -> ConsumerTable {
         ConsumerTable(self, timeout: timeout)
     }
-}
 
-extension ClusterAccess {
     /// Checks that an entity has reached a revision that a reader of its events has seen. After a restore it may not
     /// have, and the reader would miss its next events.
     /// - Throws: `.positionOfAnotherHistory`.
@@ -146,15 +149,15 @@ extension ClusterAccess {
     }
 }
 
-/// The state of an effect handler in the cluster, for operators.
-package struct HandlerStatus: Sendable {
+/// The state of an effect handler in the cluster, as HTTP and `--json` show it.
+package struct HandlerStatus: Encodable, Sendable {
     /// The effect's name, and its handler's.
     package var name: String
     /// Owners of shards whose program has the handler.
     package var nodes: [UInt32]
     /// Effects that are not done yet, including parked ones.
     package var waiting = 0
-    package var isPaused = false
+    package var paused = false
 }
 
 extension ClusterAccess {
@@ -177,37 +180,8 @@ extension ClusterAccess {
         return paused.union(nodes.keys).union(waiting.keys).sorted().map { name in
             HandlerStatus(
                 name: name, nodes: (nodes[name] ?? []).sorted(), waiting: waiting[name] ?? 0,
-                isPaused: paused.contains(name))
+                paused: paused.contains(name))
         }
-    }
-
-    /// Retries everything that waits for an operator.
-    /// - Parameters:
-    ///   - kind: only work of this kind's entities.
-    ///   - handler: only effects of this handler.
-    /// - Returns: the number of items.
-    package func retryWork(
-        ofKind kind: String? = nil, handler: String? = nil, timeout: Duration = .seconds(10)
-    ) async throws(Failure) -> Int {
-        let kinds = if let kind { [kind] } else { try await clusterMap(timeout: timeout).kinds.map(\.name) }
-        var retried = 0
-        for kind in kinds { retried += try await questions(about: kind, timeout: timeout).retryWork(of: handler) }
-        return retried
-    }
-
-    /// Pauses the effects of a handler on every node, or resumes them. Those under way continue.
-    /// - Throws: `.notFound` for an unknown handler without effects.
-    package func pauseEffects(of handler: String, _ isPaused: Bool, timeout: Duration = .seconds(10))
-        async throws(Failure)
-    {
-        let known = try await handlers(timeout: timeout).map(\.name)
-        guard known.contains(handler) else {
-            throw Failure(
-                .notFound,
-                "there is no handler “\(handler)”; there are \(known.isEmpty ? "none" : known.joined(separator: ", "))")
-        }
-        _ = try await change(
-            isPaused ? .pauseEffects(handler: handler) : .resumeEffects(handler: handler), timeout: timeout)
     }
 }
 

@@ -1,4 +1,5 @@
 internal import HoldfastDirectory
+package import HoldfastEntities
 internal import HoldfastPrimitives
 public import HoldfastProtocol
 
@@ -29,7 +30,6 @@ public struct ClusterOverview: Encodable, Sendable {
         /// When the first of them was due, in ISO 8601.
         public var since: String
 
-        package init(count: Int, since: String) { (self.count, self.since) = (count, since) }
     }
 
     /// One member.
@@ -74,8 +74,20 @@ public struct ClusterOverview: Encodable, Sendable {
         public var behind: [String: UInt64]
     }
 
+    /// The cluster's state, with the timers that wait for an operator. Without a coordinator, what one node knows.
+    package static func of(_ cluster: some ClusterAccess, timeout: Duration) async throws(Failure) -> ClusterOverview {
+        let (map, answer) = try await cluster.health(timeout: timeout)
+        if case .failure = answer, let overview = ClusterOverview(map) { return overview }
+        let status = try answer.get()
+        var overview = ClusterOverview(status)
+        if let held = await cluster.heldTimers(status, timeout: timeout) {
+            overview.heldTimers = HeldTimersLine(count: held.count, since: Timestamp.iso8601(milliseconds: held.oldest))
+        }
+        return overview
+    }
+
     /// From a node that reaches no coordinator; nil if it knows of no reason.
-    package init?(_ map: ClusterMap) {
+    private init?(_ map: ClusterMap) {
         guard let problems = map.problems, !problems.isEmpty else { return nil }
         let silent = problems.filter { $0.type == .nodeUnreachable || $0.type == .noMajority }.flatMap(\.nodes)
         let members = map.members.map {
@@ -110,4 +122,9 @@ public struct ClusterOverview: Encodable, Sendable {
                 wanted: shard.wanted.map(\.rawValue), commit: shard.commit?.rawValue, behind: behind)
         }
     }
+}
+
+/// `1 shard`, `2 shards`. Give the plural unless it only adds an s.
+package func counted(_ count: some BinaryInteger, _ singular: String, _ plural: String? = nil) -> String {
+    "\(count) \(count == 1 ? singular : plural ?? singular + "s")"
 }

@@ -115,7 +115,8 @@ package struct KindQuestions: Sendable {
     /// Retries a parked item, or drops an item.
     package func settleWork(in shard: Int, _ number: UInt64, isDropped: Bool) async throws(Failure) {
         guard (0..<shards).contains(shard) else {
-            throw Failure(.malformed, "“\(kind)” has \(shards) shards, from 0 on; there is no shard \(shard)")
+            throw Failure(
+                .malformed, "“\(kind)” has \(counted(shards, "shard")), from 0 on; there is no shard \(shard)")
         }
         _ = try await response(shard, .settle(work: number, isDropped: isDropped)).body()
     }

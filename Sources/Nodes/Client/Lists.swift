@@ -22,6 +22,8 @@ public struct EntityList<E: Entity>: Sendable {
 }
 
 /// Selected parts of some entities' states, and where to go on.
+///
+/// ``EntityList`` is a separate type, as applications' extensions of it and its items rely on `E: Entity`.
 public struct SelectedList<Value: Sendable>: Sendable {
     /// One entity.
     public struct Item: Sendable {

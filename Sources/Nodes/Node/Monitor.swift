@@ -191,6 +191,6 @@ package struct ReaderLag: Sendable {
         guard seconds >= 900 || (seconds >= 5 && entries >= 1_000) else { return nil }
         return Problem(
             isConsumer ? .consumerBehind : .readModelBehind, nodes: nodes, subject: name, since: oldest,
-            "\(reader) is \(entries) entries and \(seconds) s behind the events of “\(kind)”")
+            "\(reader) is \(counted(entries, "entry", "entries")) and \(seconds) s behind the events of “\(kind)”")
     }
 }

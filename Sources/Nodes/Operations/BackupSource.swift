@@ -80,7 +80,7 @@ package struct BackupSource {
             guard index > .zero else { continue }
             let digest = try reader.digest(group, from: index, through: index, bytesMax: 1)
             if let damage = digest.damage { throw damaged("\(shard.shard): \(damage)") }
-            guard digest.checksum.paddedHex == shard.checksum else {
+            guard hexadecimal(digest.checksum) == shard.checksum else {
                 throw damaged("entry \(shard.index) of \(shard.shard) is not the one that the manifest names")
             }
         }
@@ -182,13 +182,5 @@ extension BackupManifest {
         }
         lines += ["  ]", "}"]
         try DurableFile.write(Array((lines.joined(separator: "\n") + "\n").utf8), to: folder + "/" + Self.name)
-    }
-}
-
-extension UInt64 {
-    /// 16 hexadecimal digits.
-    package var paddedHex: String {
-        let digits = String(self, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }

@@ -66,7 +66,7 @@ public enum Backups {
             shards: cut.shards.map { shard in
                 BackupManifest.Shard(
                     shard: shard.name, group: shard.group.rawValue, index: shard.point.index.rawValue,
-                    term: shard.point.term.rawValue, checksum: shard.point.checksum.paddedHex)
+                    term: shard.point.term.rawValue, checksum: hexadecimal(shard.point.checksum))
             })
         try manifest.write(to: folder)
         // Reads the result like a restore does.
@@ -111,12 +111,7 @@ public enum Backups {
             _ = try source.verify()
             var restoration = try Restoration(
                 source.reader, until: moment.map { WallTime(milliseconds: $0.milliseconds) })
-            guard restoration.missing.isEmpty else {
-                throw OperationFailure(
-                    .refused, "shards-missing",
-                    "the backup lacks \(restoration.missing.count) shards that had no replica on its node. "
-                        + "Nothing was made.")
-            }
+            try restoration.requireAllShards(otherwise: "Nothing was made.")
             let total = try source.reader.rowCountMax()
             try restoration.write(to: folder) { progress($0, total) }
         } catch {

@@ -120,7 +120,7 @@ package struct ClusterVerification {
         report.shards.append(
             Report.ShardResult(
                 shard: shard.shard, index: end.rawValue,
-                checksum: complete.first.map { $0.checksum.paddedHex },
+                checksum: complete.first.map { hexadecimal($0.checksum) },
                 nodes: complete.map(\.node.rawValue)))
     }
 

@@ -49,7 +49,7 @@ package enum Exporter {
                 progress(Int64(entries), total)
             }
         }
-        try write(ExportLine.End(lines: lines, digest: digest.paddedHex))
+        try write(ExportLine.End(lines: lines, digest: hexadecimal(digest)))
         return entries
     }
 }
@@ -163,10 +163,10 @@ extension ExportLine.Body {
             key = text
         case .session(let request):
             session = Session(
-                client: request.client.paddedHex, opened: request.opened, number: request.number,
+                client: hexadecimal(request.client), opened: request.opened, number: request.number,
                 acknowledgedBelow: request.acknowledgedBelow)
         }
-        fingerprint = record.fingerprint.paddedHex
+        fingerprint = hexadecimal(record.fingerprint)
         if !record.reply.isEmpty {
             guard let reply = try? JSONText(record.reply) else { return false }
             self.reply = reply

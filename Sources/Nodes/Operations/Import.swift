@@ -103,7 +103,7 @@ package struct Importer {
             throw invalid(
                 lines, "it counts \(end.lines) lines, but there are \(lines.number - 1): the file is incomplete")
         }
-        let digest = lines.digestBefore.paddedHex
+        let digest = hexadecimal(lines.digestBefore)
         guard end.digest == nil || end.digest == digest else {
             throw invalid(
                 lines,

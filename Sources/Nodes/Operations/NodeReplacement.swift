@@ -187,7 +187,7 @@ private enum MemberLookup {
                 && shard.voters.count(where: { reachable.contains($0) }) <= shard.voters.count / 2
         }
         guard lost.isEmpty else {
-            let list = lost.prefix(5).map(\.shard).joined(separator: ", ") + (lost.count > 5 ? " …" : "")
+            let list = Problem.list(lost.map(\.shard))
             throw OperationFailure(
                 .unavailable, "no-majority",
                 "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace "
@@ -303,7 +303,8 @@ extension ClusterMap {
         }
         guard shard.number < kind.shards else {
             throw .noSuchThing(
-                "\(shard.kind) has \(kind.shards) shards, \(shard.kind)/0 to \(shard.kind)/\(kind.shards - 1)")
+                "\(shard.kind) has \(counted(kind.shards, "shard")), \(shard.kind)/0 to \(shard.kind)/\(kind.shards - 1)"
+            )
         }
         return GroupID(kind.firstGroup.rawValue + UInt32(shard.number))
     }

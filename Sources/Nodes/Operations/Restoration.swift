@@ -36,8 +36,6 @@ package struct Restoration {
     private let replicas: [String: ShardStatus]
     /// The end of each shard; empty without `--until`.
     private let points: [GroupID: RestorePoint]
-    /// Shards that the source lacks.
-    package let missing: [String]
     package private(set) var summary = Summary(cluster: "")
     private let erasures: ErasureList?
     private var progress: (Int64) -> Void = { _ in }
@@ -50,11 +48,10 @@ package struct Restoration {
         var replicas: [String: ShardStatus] = [:]
         for shard in try source.shards() where shard.group != .directory { replicas[shard.shard] = shard }
         self.replicas = replicas
-        missing = old.shards.map(\.name).filter { replicas[$0] == nil }
+        summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
         points =
             try until.map { try Self.points(of: replicas.values.sorted { $0.group < $1.group }, in: source, until: $0) }
             ?? [:]
-        summary.missing = missing
         summary.shards = old.shards.count
         guard until != nil else { return }
         let short = points.values.filter { $0.leftOut > 0 }
@@ -65,12 +62,20 @@ package struct Restoration {
         summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
     }
 
+    /// - Throws: `.refused` if the source lacks shards.
+    package func requireAllShards(otherwise advice: String) throws(OperationFailure) {
+        if summary.missing.isEmpty { return }
+        throw OperationFailure(
+            .refused, "shards-missing",
+            "the backup lacks \(counted(summary.missing.count, "shard")) that had no replica on its node: "
+                + "\(Problem.list(summary.missing)). \(advice)")
+    }
+
     private static func text(_ time: WallTime) -> String { Timestamp.iso8601(milliseconds: time.milliseconds) }
 
     /// - Throws: `.refused`, with the earliest possible moment, if a shard was trimmed after the requested one.
     private static func points(of replicas: [ShardStatus], in source: JournalReader, until: WallTime) throws
-        -> [GroupID:
-        RestorePoint]
+        -> [GroupID: RestorePoint]
     {
         var points: [GroupID: RestorePoint] = [:]
         var trimmed: [ShardStatus] = []

@@ -83,7 +83,7 @@ package final class CrashTest: Sendable {
         var clients: [Cluster] = []
         let test: CrashTest
         do {
-            progress("starting \(settings.nodes) nodes in \(settings.folder)")
+            progress("starting \(counted(settings.nodes, "node")) in \(settings.folder)")
             for position in 0..<fleet.count { try await fleet.startUntilReady(position) }
             let silent = Logger(label: "holdfast.client", factory: { _ in SwiftLogNoOpLogHandler() })
             for _ in 0..<min(4, settings.callers) {
@@ -306,7 +306,7 @@ extension ShardWork {
     fileprivate var summary: String {
         let target = toKind.map { " to \($0)/\(toEntity ?? "")" } ?? ""
         return
-            "\(number), a \(type) of \(entity)\(target): \(name ?? command ?? ""), tried \(attempts) times\(parked.map { "; parked: \($0)" } ?? "")"
+            "\(number), a \(type) of \(entity)\(target): \(name ?? command ?? ""), tried \(counted(attempts, "time"))\(parked.map { "; parked: \($0)" } ?? "")"
     }
 }
 

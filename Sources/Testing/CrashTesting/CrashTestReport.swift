@@ -1,3 +1,5 @@
+internal import HoldfastNode
+
 /// The results of a crash test, as printed by `--json`. Times are in milliseconds.
 package struct CrashTestReport: Encodable, Sendable {
     package var passed = false
@@ -54,10 +56,9 @@ package struct CrashTestReport: Encodable, Sendable {
 
     /// The report as text.
     package var lines: [String] {
-        var lines = ["seed \(seed), \(nodes) nodes, \(rounded(seconds)) s"]
-        let faultList = faults.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }.joined(separator: ", ")
+        var lines = ["seed \(seed), \(counted(nodes, "node")), \(rounded(seconds)) s"]
         lines.append(
-            "faults:          \(faultList.isEmpty ? "none" : faultList)"
+            "faults:          \(faults.isEmpty ? "none" : text(faults))"
                 + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : ""))
         lines.append(
             "operations:      \(operations) answered (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
@@ -70,30 +71,28 @@ package struct CrashTestReport: Encodable, Sendable {
             lines.append("HTTP answers:    \(fault), by nodes not struck, the slowest of each: \(text(spread))")
         }
         if let startMilliseconds { lines.append("start to ready:  \(text(startMilliseconds))") }
-        if !attemptsUnanswered.isEmpty {
-            let list = attemptsUnanswered.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }
-            lines.append("retried:         " + list.joined(separator: "; "))
-        }
-        lines.append("linearizable:    \(entitiesJudged) entities judged")
+        if !attemptsUnanswered.isEmpty { lines.append("retried:         " + text(attemptsUnanswered, separator: "; ")) }
+        lines.append("linearizable:    \(counted(entitiesJudged, "entity", "entities")) judged")
         lines.append("replicas:        \(replicasCompared) compared, \(entriesCompared) entries equal")
         if flips.made > 0 {
             lines.append(
                 "flipped bits:    \(flips.made): \(flips.refused) refused at start, \(flips.verified) found by verification, "
                     + "\(flips.harmless) without effect")
         }
-        if !pointsReached.isEmpty {
-            let list = pointsReached.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }
-            lines.append("ended at points: " + list.joined(separator: ", "))
-        }
+        if !pointsReached.isEmpty { lines.append("ended at points: " + text(pointsReached)) }
         for note in notes { lines.append("note:            \(note)") }
         for finding in findings { lines.append("FOUND: \(finding)") }
         if findingsCount > findings.count { lines.append("… and \(findingsCount - findings.count) more") }
         lines.append(
             passed
                 ? "passed: nothing lost, nothing doubled, linearizable, replicas equal"
-                : "FAILED: \(findingsCount) findings; run again with --seed \(seed)")
+                : "FAILED: \(counted(findingsCount, "finding")); run again with --seed \(seed)")
         if let folder { lines.append("journals, logs and history.jsonl: \(folder)") }
         return lines
+    }
+
+    private func text(_ counts: [String: Int], separator: String = ", ") -> String {
+        counts.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }.joined(separator: separator)
     }
 
     private func text(_ spread: Spread) -> String {
@@ -194,8 +193,8 @@ struct WriteGaps {
     /// afterwards. Requests without an answer are reported elsewhere.
     private func gap(_ group: UInt32, struckAt: Int64, measuredFrom start: Int64, fault: Int) -> Gap? {
         let acknowledgements = byGroup[group] ?? []
-        let first = firstAfter(struckAt, in: acknowledgements)
-        let before = first > 0 ? acknowledgements[..<first].lazy.map(\.term).max()! : 0
+        let first = acknowledgements.firstIndex { $0.to > struckAt } ?? acknowledgements.count
+        let before = acknowledgements[..<first].lazy.map(\.term).max() ?? 0
         for acknowledgement in acknowledgements[first...] {
             if acknowledgement.term > before {
                 return Gap(fault: fault, group: group, nanoseconds: max(0, acknowledgement.to - start))
@@ -203,15 +202,6 @@ struct WriteGaps {
             if acknowledgement.term == before, acknowledgement.from > struckAt { return nil }
         }
         return nil
-    }
-
-    private func firstAfter(_ instant: Int64, in acknowledgements: [Acknowledgement]) -> Int {
-        var (low, high) = (0, acknowledgements.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if acknowledgements[middle].to <= instant { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 }
 

@@ -94,7 +94,8 @@ final class AccessList: Sendable {
     func admit(_ authorization: String?, for role: AccessRole) throws(GatewayError) -> AccessCaller {
         guard let authorization else {
             throw .unauthorized(
-                "a token is needed: send Authorization: Bearer TOKEN; `holdfast token create` makes one", problem: nil)
+                "a token is needed: send Authorization: Bearer TOKEN; the command `token create` makes one",
+                problem: nil)
         }
         let parts = authorization.split(separator: " ", maxSplits: 1, omittingEmptySubsequences: true)
         guard parts.count == 2, parts[0].lowercased() == "bearer" else {

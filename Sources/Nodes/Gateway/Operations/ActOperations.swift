@@ -1,9 +1,11 @@
 internal import HTTPTypes
 package import HoldfastDirectory
-internal import HoldfastEntities
+package import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastNode
-internal import HoldfastPrimitives
+package import HoldfastNode
+package import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import HoldfastShards
 internal import Logging
 
 extension HTTPOperation {
@@ -13,9 +15,111 @@ extension HTTPOperation {
     ) { Answer(json: ["acts": try await $0.backend.acts(timeout: $0.timeout).map(ActDocument.init)]) }
 }
 
-extension APIRequest {
-    /// Records what an operator did, in the node's log and in the directory. The act is done even if that fails.
+/// Changes a cluster for an operator, and records each act. HTTP, the command line and `--heal` share these acts.
+package protocol ClusterOperator {
+    var cluster: any ClusterAccess { get }
+    /// For one request.
+    var timeout: Duration { get }
+    func questions(about kind: String) async throws(Failure) -> KindQuestions
+    /// Records an act, which is done even if that fails.
     /// - Parameter subject: without entities' ids.
+    func audit(_ action: String, _ subject: String) async
+}
+
+extension ClusterOperator {
+    package func questions(about kind: String) async throws(Failure) -> KindQuestions {
+        try await cluster.questions(about: kind, timeout: timeout)
+    }
+
+    private func change(_ command: DirectoryCommand, _ action: String, _ subject: String) async throws {
+        _ = try await cluster.change(command, timeout: timeout)
+        await audit(action, subject)
+    }
+
+    /// Pins a shard to a node, or unpins it. Returns before the shard has moved.
+    package func move(_ shard: String, group: GroupID, to node: NodeID?) async throws {
+        guard let node else { return try await change(.unpin(group: group), "move", "\(shard) to any node") }
+        try await change(.move(group: group, node: node), "move", "\(shard) to node \(node)")
+    }
+
+    /// Returns before the node's shards have moved away.
+    package func remove(_ node: NodeID) async throws { try await change(.remove(node: node), "remove", "node \(node)") }
+
+    /// - Returns: the format that the cluster writes from now on.
+    package func finalizeFormat() async throws -> UInt32 {
+        try await change(.finalizeFormat(floor: FormatVersion.newest), "finalize", "format \(FormatVersion.newest)")
+        return FormatVersion.newest
+    }
+
+    package func activate(_ kind: String, version: UInt32) async throws {
+        try await questions(about: kind).activate(version)
+        await audit("activate", "\(kind) version \(version)")
+    }
+
+    /// Rebuilds one state of a kind, or all, from their events.
+    package func rebuild(_ entity: String?, of kind: String) async throws -> RebuildDocument {
+        let states = try await cluster.remake(entity, of: kind, timeout: timeout)
+        await audit("remake", entity == nil ? kind : "one \(kind)")
+        return RebuildDocument(kind, states)
+    }
+
+    /// Erases an entity, and waits for a limited time until its data has left the journals.
+    package func erase(_ entity: String, of kind: String, patience: Duration) async throws -> ErasureDocument {
+        let questions = try await questions(about: kind)
+        let (shard, receipt) = try await questions.erase(entity)
+        await audit("erase", "entry \(receipt.index) of \(shard)")
+        let progress = try await questions.standing(of: receipt, in: shard, patience: patience)
+        return ErasureDocument(
+            receipt: .init(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision),
+            clean: progress.clean.sorted(), pending: progress.pending.sorted { $0.node < $1.node })
+    }
+
+    /// Retries all parked items, or those of a kind or a handler, and returns their number.
+    package func retryWork(ofKind kind: String?, handler: String?) async throws -> Int {
+        let kinds = if let kind { [kind] } else { try await cluster.clusterMap(timeout: timeout).kinds.map(\.name) }
+        var retried = 0
+        for kind in kinds { retried += try await questions(about: kind).retryWork(of: handler) }
+        await audit("retry", "work of kind \(kind ?? "any"), handler \(handler ?? "any")")
+        return retried
+    }
+
+    /// Retries or drops one item.
+    package func settleWork(in shard: ShardID, _ number: UInt64, isDropped: Bool) async throws {
+        try await questions(about: shard.kind).settleWork(in: shard.number, number, isDropped: isDropped)
+        await audit(isDropped ? "drop" : "retry", "\(shard)-\(number)")
+    }
+
+    /// Pauses the effects of a handler on every node, or resumes them. Those under way continue.
+    package func pauseEffects(of handler: String, _ isPaused: Bool) async throws {
+        let known = try await cluster.handlers(timeout: timeout).map(\.name)
+        guard known.contains(handler) else {
+            throw Failure(
+                .notFound,
+                "there is no handler “\(handler)”; there are \(known.isEmpty ? "none" : known.joined(separator: ", "))")
+        }
+        let command: DirectoryCommand = isPaused ? .pauseEffects(handler: handler) : .resumeEffects(handler: handler)
+        try await change(command, isPaused ? "pause" : "resume", handler)
+    }
+
+    /// An entity's timers, without the cancelled one.
+    package func timers(of entity: String, kind: String, cancelling name: String?) async throws -> [WorkDocument] {
+        let timers = try await questions(about: kind).timers(of: entity, cancelling: name)
+        if name != nil { await audit("cancel", "a timer of one \(kind)") }
+        return timers.map { WorkDocument($0.shard, $0.work) }
+    }
+
+    /// Releases the timers that a restore has suspended, and returns their number.
+    package func releaseTimers() async throws -> Int {
+        let held = await cluster.heldTimers(try await cluster.status(timeout: timeout), timeout: timeout)
+        try await change(.releaseTimers, "release", "timers")
+        return held?.count ?? 0
+    }
+}
+
+extension APIRequest: ClusterOperator {
+    var cluster: any ClusterAccess { backend }
+
+    /// Also writes the act to the node's log.
     func audit(_ action: String, _ subject: String) async {
         var logger = responder.configuration.logger
         logger[metadataKey: "act"] = "\(action)"

@@ -1,9 +1,9 @@
 internal import Foundation
 internal import HTTPTypes
 internal import HoldfastDirectory
-package import HoldfastEntities
+internal import HoldfastEntities
 internal import HoldfastJSON
-package import HoldfastNode
+internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastShards
@@ -28,7 +28,8 @@ extension HTTPOperation {
             role: .operate, body: .required(.record(["node": nodeID])), handler: removeNode),
         HTTPOperation(
             .post, "/v1/cluster/finalize", id: "finalize", "Let the cluster write this version's formats",
-            role: .operate, handler: finalizeFormat),
+            role: .operate
+        ) { Answer(json: ["format": try await $0.finalizeFormat()]) },
         HTTPOperation(
             .post, "/v1/cluster/erasures", id: "erasures", "List erasures, for restoring an older backup",
             role: .operate
@@ -68,33 +69,6 @@ private let overviewSchema = JSONValue.record(
     ],
     optional: ["zoneWarning": .text, "heldTimers": .record(["count": .count, "since": .text])])
 
-extension ClusterOverview {
-    /// The cluster's state, with the timers that wait for an operator. Without a coordinator, what one node knows.
-    package static func of(_ cluster: some ClusterAccess, timeout: Duration) async throws(Failure) -> ClusterOverview {
-        let map = try await cluster.clusterMap(timeout: timeout)
-        let lacksMajority = map.problems?.contains { $0.type == .noMajority } ?? false
-        var status: ClusterStatus
-        do throws(Failure) {
-            status = try await cluster.status(timeout: lacksMajority ? min(timeout, .seconds(2)) : timeout)
-        } catch {
-            guard let overview = ClusterOverview((try? await cluster.clusterMap(timeout: .seconds(1))) ?? map) else {
-                throw error
-            }
-            return overview
-        }
-        status.problems = status.problems ?? map.problems
-        // A client asks its nodes in turn, and during an upgrade only the newer ones have the list.
-        for _ in status.members where status.problems == nil {
-            status.problems = try? await cluster.clusterMap(timeout: .seconds(1)).problems
-        }
-        var overview = ClusterOverview(status)
-        if let held = await cluster.heldTimers(status, timeout: timeout) {
-            overview.heldTimers = HeldTimersLine(count: held.count, since: Timestamp.iso8601(milliseconds: held.oldest))
-        }
-        return overview
-    }
-}
-
 /// Answers before the shard has moved.
 private func moveShard(_ request: APIRequest) async throws -> Answer {
     struct Body: Codable {
@@ -111,9 +85,7 @@ private func moveShard(_ request: APIRequest) async throws -> Answer {
         throw Failure(.unknownKind, "the cluster has no shard “\(shard)”")
     }
     let group = GroupID(kind.firstGroup.rawValue + UInt32(shard.number))
-    _ = try await request.backend.change(
-        body.node.map { .move(group: group, node: NodeID($0)) } ?? .unpin(group: group), timeout: request.timeout)
-    await request.audit("move", "\(shard) to " + (body.node.map { "node \($0)" } ?? "any node"))
+    try await request.move("\(shard)", group: group, to: body.node.map { NodeID($0) })
     return Answer(.accepted, json: body)
 }
 
@@ -121,23 +93,8 @@ private func moveShard(_ request: APIRequest) async throws -> Answer {
 private func removeNode(_ request: APIRequest) async throws -> Answer {
     struct Body: Codable { var node: UInt32 }
     let body = try await request.body(as: Body.self)
-    _ = try await request.backend.change(.remove(node: NodeID(body.node)), timeout: request.timeout)
-    await request.audit("remove", "node \(body.node)")
+    try await request.remove(NodeID(body.node))
     return Answer(.accepted, json: body)
-}
-
-private func finalizeFormat(_ request: APIRequest) async throws -> Answer {
-    let format = FormatVersion.newest
-    _ = try await request.backend.change(.finalizeFormat(floor: format), timeout: request.timeout)
-    await request.audit("finalize", "format \(format)")
-    return Answer(json: FinalizedFormat(format: format))
-}
-
-/// The format version that the cluster writes from now on, as HTTP and `--json` show it.
-package struct FinalizedFormat: Encodable, Sendable {
-    package var format: UInt32
-
-    package init(format: UInt32) { self.format = format }
 }
 
 // MARK: The node

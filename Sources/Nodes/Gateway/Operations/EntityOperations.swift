@@ -1,7 +1,7 @@
 internal import HTTPTypes
-package import HoldfastEntities
+internal import HoldfastEntities
 internal import HoldfastJSON
-package import HoldfastNode
+internal import HoldfastNode
 package import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastShards
@@ -135,7 +135,7 @@ private func replay(to revision: UInt64, _ request: APIRequest) async throws -> 
             throw Failure(
                 .timedOut,
                 "rebuilding revision \(revision) only reached revision \(replay.revision) in \(replayTimeout). "
-                    + "Nothing happened; `holdfast journal events` reads a copy of the journal without this limit.")
+                    + "Nothing happened; `journal events` reads a copy of the journal without this limit.")
         }
         let page = try await request.events(after: replay.revision, from: from, limit: 1_000, request.consistency())
         for event in page.events where replay.revision < revision {
@@ -157,11 +157,7 @@ private func erase(_ request: APIRequest) async throws -> Answer {
     guard let entity = String(validating: request.target.id, as: UTF8.self) else {
         throw GatewayError.malformed("the entity id is not UTF-8")
     }
-    let questions = try await request.questions(about: request.target.kind)
-    let document = try await ErasureDocument(erasing: entity, by: questions, patience: .seconds(1)) {
-        await request.audit("erase", $0)
-    }
-    return Answer(json: document)
+    return Answer(json: try await request.erase(entity, of: request.target.kind, patience: .seconds(1)))
 }
 
 /// The result of an erasure, as HTTP and `--json` show it.
@@ -176,17 +172,5 @@ package struct ErasureDocument: Encodable, Sendable {
         package var index: LogIndex
         package var term: Term
         package var revision: UInt64
-    }
-
-    /// Erases an entity and waits for a limited time until its data has left the journals.
-    /// - Parameter audit: gets the erasure's place before the wait.
-    package init(
-        erasing entity: String, by questions: KindQuestions, patience: Duration, audit: (String) async -> Void
-    ) async throws(Failure) {
-        let (shard, receipt) = try await questions.erase(entity)
-        await audit("entry \(receipt.index) of \(shard)")
-        let progress = try await questions.standing(of: receipt, in: shard, patience: patience)
-        self.receipt = Receipt(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision)
-        (clean, pending) = (progress.clean.sorted(), progress.pending.sorted { $0.node < $1.node })
     }
 }

@@ -38,8 +38,7 @@ private func listKinds(_ request: APIRequest) async throws -> Answer {
 
 private func activate(_ request: APIRequest) async throws -> Answer {
     let body = try await request.body(as: ActivationDocument.self)
-    try await request.questions(about: body.kind).activate(body.version)
-    await request.audit("activate", "\(body.kind) version \(body.version)")
+    try await request.activate(body.kind, version: body.version)
     return Answer(json: body)
 }
 
@@ -49,9 +48,7 @@ private func rebuild(_ request: APIRequest) async throws -> Answer {
         var id: String?
     }
     let body = try await request.body(as: Body.self)
-    let states = try await request.backend.remake(body.id, of: body.kind, timeout: request.timeout)
-    await request.audit("remake", body.id == nil ? body.kind : "one \(body.kind)")
-    return Answer(json: RebuildDocument(body.kind, states))
+    return Answer(json: try await request.rebuild(body.id, of: body.kind))
 }
 
 /// A kind, and which versions of its code run and are active, as HTTP and `--json` show it.

@@ -2,7 +2,7 @@ internal import HTTPTypes
 internal import HoldfastDirectory
 package import HoldfastEntities
 package import HoldfastJSON
-package import HoldfastNode
+internal import HoldfastNode
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 
@@ -24,7 +24,8 @@ extension HTTPOperation {
         ) { try await settle($0.body(as: WorkSelection.self), isDropped: true, $0) },
         HTTPOperation(
             .get, "/v1/effects", id: "effects", "List effect handlers, their nodes and backlog",
-            role: .read, label: "outbox", responses: .read(), handler: effectHandlers),
+            role: .read, label: "outbox", responses: .read()
+        ) { Answer(json: ["handlers": try await $0.backend.handlers(timeout: $0.timeout)]) },
         HTTPOperation(
             .post, "/v1/effects/pause", id: "pauseEffects", "Pause a handler's effects",
             role: .operate, body: .required(.record(["handler": .name]))
@@ -40,7 +41,8 @@ extension HTTPOperation {
             handler: timers),
         HTTPOperation(
             .post, "/v1/timers/release", id: "releaseTimers", "Resume the timers that a restore suspended",
-            role: .operate, handler: releaseTimers),
+            role: .operate
+        ) { Answer(json: ["released": try await $0.releaseTimers()]) },
     ]
 }
 
@@ -92,9 +94,7 @@ private func retry(_ request: APIRequest) async throws -> Answer {
     let body = try await request.body(as: WorkSelection.self)
     guard body.id == nil else { return try await settle(body, isDropped: false, request) }
     guard body.isForMany else { throw GatewayError.malformed("the body needs an “id”, “all”, “kind” or “handler”") }
-    let count = try await request.backend.retryWork(ofKind: body.kind, handler: body.handler, timeout: request.timeout)
-    await request.audit("retry", "work of kind \(body.kind ?? "any"), handler \(body.handler ?? "any")")
-    return Answer(json: RetriedWork(retried: count))
+    return Answer(json: ["retried": try await request.retryWork(ofKind: body.kind, handler: body.handler)])
 }
 
 /// Retries or drops one item.
@@ -106,16 +106,8 @@ private func settle(_ body: WorkSelection, isDropped: Bool, _ request: APIReques
     guard let (shard, number) = WorkDocument.place(id) else {
         throw GatewayError.malformed("the id “\(id.prefix(200))” is not written KIND/SHARD-NUMBER, as in account/3-17")
     }
-    try await request.questions(about: shard.kind).settleWork(in: shard.number, number, isDropped: isDropped)
-    await request.audit(isDropped ? "drop" : "retry", id)
+    try await request.settleWork(in: shard, number, isDropped: isDropped)
     return Answer(json: body)
-}
-
-/// The number of retried items, for HTTP and `--json`.
-package struct RetriedWork: Encodable, Sendable {
-    package var retried: Int
-
-    package init(retried: Int) { self.retried = retried }
 }
 
 /// A pending message, timer or effect, as HTTP and `--json` show it.
@@ -172,29 +164,11 @@ package struct WorkDocument: Encodable, Sendable {
 
 // MARK: Effects
 
-private func effectHandlers(_ request: APIRequest) async throws -> Answer {
-    Answer(json: ["handlers": try await request.backend.handlers(timeout: request.timeout).map(HandlerDocument.init)])
-}
-
 private func setPaused(_ isPaused: Bool, _ request: APIRequest) async throws -> Answer {
     struct Body: Codable { var handler: String }
     let body = try await request.body(as: Body.self)
-    try await request.backend.pauseEffects(of: body.handler, isPaused, timeout: request.timeout)
-    await request.audit(isPaused ? "pause" : "resume", body.handler)
+    try await request.pauseEffects(of: body.handler, isPaused)
     return Answer(json: body)
-}
-
-/// An effect handler, as HTTP and `--json` show it.
-package struct HandlerDocument: Encodable, Sendable {
-    package var name: String
-    /// The owners of shards whose program has the handler.
-    package var nodes: [UInt32]
-    package var waiting: Int
-    package var paused: Bool
-
-    package init(_ handler: HandlerStatus) {
-        (name, nodes, waiting, paused) = (handler.name, handler.nodes, handler.waiting, handler.isPaused)
-    }
 }
 
 // MARK: Timers
@@ -206,21 +180,5 @@ private func timers(_ request: APIRequest) async throws -> Answer {
         var cancel: String?
     }
     let body = try await request.body(as: Body.self)
-    let timers = try await request.questions(about: body.kind).timers(of: body.id, cancelling: body.cancel)
-    if body.cancel != nil { await request.audit("cancel", "a timer of one \(body.kind)") }
-    return Answer(json: ["timers": timers.map { WorkDocument($0.shard, $0.work) }])
-}
-
-private func releaseTimers(_ request: APIRequest) async throws -> Answer {
-    let count = try await request.backend.releaseTimers(timeout: request.timeout)
-    await request.audit("release", "timers")
-    return Answer(json: ReleasedTimers(released: count))
-}
-
-/// The answer to releasing timers, over HTTP and with `--json`.
-package struct ReleasedTimers: Encodable, Sendable {
-    /// The number of timers that were due.
-    package var released: Int
-
-    package init(released: Int) { self.released = released }
+    return Answer(json: ["timers": try await request.timers(of: body.id, kind: body.kind, cancelling: body.cancel)])
 }

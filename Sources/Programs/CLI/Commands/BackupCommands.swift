@@ -30,12 +30,13 @@ struct ClusterBackup: AsyncParsableCommand {
 
     func run() async throws {
         let manifest = try await Self.make(to, from: cluster, isQuiet: output.json)
-        guard !output.json else { return StandardOutput.json(Taken(manifest)) }
-        let entries = manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }
-        StandardOutput.line(
-            "\(to): \(manifest.shards.count) shards of cluster \(manifest.cluster) with \(entries) entries, "
-                + "verified; commands paused for \(manifest.heldMilliseconds) ms")
-        StandardOutput.line("Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
+        let shards = counted(manifest.shards.count, "shard")
+        let entries = counted(manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }, "entry", "entries")
+        output.show(
+            Taken(manifest),
+            text: "\(to): \(shards) of cluster \(manifest.cluster) with \(entries), verified; commands paused for "
+                + "\(manifest.heldMilliseconds) ms",
+            "Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
     }
 
     static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool, withStates: Bool = false) async throws
@@ -176,13 +177,9 @@ struct JournalRestore: ParsableCommand {
         }
         _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
         var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list))
-        guard partial || restoration.missing.isEmpty else {
-            let list = restoration.missing.prefix(8).joined(separator: ", ")
-            throw CommandFailure(
-                .refused, "shards-missing",
-                "the backup lacks \(restoration.missing.count) shards that had no replica on its node: "
-                    + "\(list)\(restoration.missing.count > 8 ? " …" : ""). Restore the backup of a node that held "
-                    + "them all, or give --partial and start those shards empty.")
+        if !partial {
+            try restoration.requireAllShards(
+                otherwise: "Restore the backup of a node that held them all, or give --partial to start them empty.")
         }
         if dryRun { return show(restoration.summary) }
         // Printed before anything is removed, so that the user can still stop the command.
@@ -211,13 +208,12 @@ struct JournalRestore: ParsableCommand {
         guard let count = summary.leftOut else { return [] }
         var lines = ["Nothing is left out: all records are of that time or earlier."]
         if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
-            lines = [
-                "Left out: \(count) records of \(summary.leftOutShards ?? 0) shards, recorded from \(from) to \(to)."
-            ]
+            let shards = counted(summary.leftOutShards ?? 0, "shard")
+            lines = ["Left out: \(counted(count, "record")) of \(shards), recorded from \(from) to \(to)."]
         }
         if let ahead = summary.clockAhead, ahead > 0 {
             lines.append(
-                "\(ahead) records with a later time are restored, as records with an earlier time follow them: "
+                "\(counted(ahead, "record")) with a later time will be restored, as earlier times follow: "
                     + "a node's clock was ahead. `\(Program.current.name) journal events` shows the times.")
         }
         return lines
@@ -226,11 +222,12 @@ struct JournalRestore: ParsableCommand {
     private func show(_ summary: Restoration.Summary) {
         guard !output.json else { return StandardOutput.json(summary) }
         if dryRun {
-            StandardOutput.line("\(from) can be restored: \(summary.shards) shards. Nothing was made.")
+            StandardOutput.line("\(from) can be restored: \(counted(summary.shards, "shard")). Nothing was made.")
             for line in leftOut(summary) { StandardOutput.line(line) }
         } else {
+            let entries = counted(summary.entries, "entry", "entries")
             StandardOutput.line(
-                "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)")
+                "\(data): \(entries) of \(counted(summary.shards, "shard")), as cluster \(summary.cluster)")
         }
         if let count = summary.erased {
             StandardOutput.line(

@@ -4,7 +4,6 @@ import HoldfastEntities
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
-import HoldfastShards
 
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -23,34 +22,25 @@ struct CheckCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let kinds = Verification.kinds
-        if let data = source.data { return try check(try JournalReader(directory: data), kinds) }
-        if let from = source.from { return try check(try BackupSource(from).reader, kinds) }
+        if let data = source.data { return try check(try JournalReader(directory: data)) }
+        if let from = source.from { return try check(try BackupSource(from).reader) }
         let path = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-check-\(UUID().uuidString)")
             .path
         defer { try? FileManager.default.removeItem(atPath: path) }
         _ = try await ClusterBackup.make(path, from: source.cluster, isQuiet: output.json, withStates: true)
-        try check(try BackupSource(path).reader, kinds)
+        try check(try BackupSource(path).reader)
     }
 
-    private func check(_ reader: JournalReader, _ kinds: [KindRuntime]) throws {
+    private func check(_ reader: JournalReader) throws {
         defer { reader.close() }
-        let total = try reader.rowCountMax()
-        let found = try output.withProgress("checking") { bar in
-            try reader.verify(replaying: kinds) { bar.show($0, of: total) }
-        }
+        let found = try output.verify(reader, label: "checking")
         let (isHarmful, damage) = (found.reviews.contains { $0.isHarmful }, found.damage)
         let absent = Program.current.kinds.map { $0.kind }.filter { !found.reviews.map(\.kind).contains($0) }
-        if output.json {
-            StandardOutput.json(
-                CheckReport(
-                    sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
-                    problems: damage))
-        } else {
-            for review in found.reviews { for line in review.lines { StandardOutput.line(line) } }
-            for kind in absent { StandardOutput.line("\(kind): nothing to compare: the data does not have this kind") }
-            for problem in damage { StandardOutput.line(problem) }
-        }
+        let report = CheckReport(
+            sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
+            problems: damage)
+        let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
+        output.show(report, lines: found.reviews.flatMap(\.lines) + notes + damage)
         guard damage.isEmpty else {
             throw CommandFailure.corrupt("\(reader.path) is damaged; `holdfast journal verify` says what to do.")
         }
@@ -118,33 +108,33 @@ extension KindReview {
         if let formChange { report("\(formChange), but the version is still \(version): raise it") }
         for event in unreadable {
             report(
-                "\(event.count) events “\(event.name)” cannot be read, the first at revision \(event.revision) "
-                    + "of \(event.entity): \(event.reason). Their entities would be in quarantine. Convert them in "
-                    + "`upcasts`")
+                "\(counted(event.count, "event")) “\(event.name)” cannot be read, the first at revision "
+                    + "\(event.revision) of \(event.entity): \(event.reason). Their entities would be in quarantine. "
+                    + "Convert them in `upcasts`")
         }
         if undeclared > 0 {
             report(
-                "\(undeclared) states would change, but the version is still \(version): raise it. "
+                "\(counted(undeclared, "state")) would change, but the version is still \(version): raise it. "
                     + "\(undeclaredExample ?? "")")
         }
         // The rest describes the rollout of a new version.
         guard formChange == nil else { return lines }
         if stranded > 0 {
             report(
-                "\(stranded) states of earlier versions cannot be rebuilt, as their events are trimmed: the "
-                    + "kind needs `upgrade` for them")
+                "\(counted(stranded, "state")) of earlier versions cannot be rebuilt, as events are trimmed: the "
+                    + "kind needs `upgrade`")
         }
         if misled > 0 {
-            report(
-                "\(misled) states from `upgrade` differ from those rebuilt from their events. \(misledExample ?? "")")
+            let states = counted(misled, "state")
+            report("`upgrade` and a rebuild from events disagree on \(states). \(misledExample ?? "")")
         }
         if differing > 0 {
-            report("\(differing) states will change, as version \(version) is new: \(difference ?? "")")
+            report("\(counted(differing, "state")) will change, as version \(version) is new: \(difference ?? "")")
         }
-        if remade > 0 { report("\(remade) of \(entities) states are rebuilt from their events at first use") }
+        if remade > 0 { report("\(remade) of \(counted(entities, "state")) will be rebuilt from events at first use") }
         if lines.isEmpty {
-            report(
-                "every event can be read" + (entities == 0 ? "" : ", and \(entities) stored states stay as they are"))
+            let states = counted(entities, "stored state stays as it is", "stored states stay as they are")
+            report("every event can be read" + (entities == 0 ? "" : ", and \(states)"))
         }
         if entities == 0, !StableName.isReserved(kind) {
             report(

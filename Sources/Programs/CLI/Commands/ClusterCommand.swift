@@ -7,6 +7,7 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProcesses
 import HoldfastProtocol
 
 struct ClusterCommand: AsyncParsableCommand {
@@ -91,11 +92,10 @@ struct ClusterWait: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let clock = ContinuousClock()
-        let end = clock.now + cluster.longLimit
+        let end = ContinuousClock.now + cluster.longLimit
         let up = try await cluster.withCluster(within: cluster.longLimit) { cluster in
-            let up = try await cluster.waitFor(members: members, timeout: end - clock.now)
-            if settled { try await cluster.waitUntilSettled(timeout: end - clock.now) }
+            let up = try await cluster.waitFor(members: members, timeout: end - .now)
+            if settled { try await cluster.waitUntilSettled(timeout: end - .now) }
             return up
         }
         output.show(["up": up], text: "\(counted(up, "member is", "members are")) up")
@@ -121,33 +121,28 @@ struct ClusterMove: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let clock = ContinuousClock()
-        let end = clock.now + cluster.longLimit
+        let end = ContinuousClock.now + cluster.longLimit
         try await cluster.withCluster(within: cluster.longLimit) { cluster in
             let map = try await cluster.clusterMap()
             let group = try map.group(shard)
-            guard node != "any" else {
-                _ = try await cluster.change(.unpin(group: group), timeout: end - clock.now)
-                await self.cluster.audit("move", "\(shard) to any node", in: cluster)
+            let target = node == "any" ? nil : try map.node(node)
+            try await LocalOperator(cluster: cluster, timeout: end - .now).move(shard, group: group, to: target?.id)
+            guard let target else {
                 return output.show(Moved(shard: shard), text: "\(shard) is unpinned: the cluster chooses its owner")
             }
-            let target = try map.node(node)
-            _ = try await cluster.change(.move(group: group, node: target.id), timeout: end - clock.now)
-            await self.cluster.audit("move", "\(shard) to node \(target.id)", in: cluster)
-            while clock.now < end {
-                if let shards = try? await cluster.status(timeout: .seconds(2)).shards,
-                    let state = shards.first(where: { $0.group == group }), state.owner == target.id
-                {
-                    return output.show(
-                        Moved(shard: shard, owner: target.id.rawValue),
-                        text: "\(shard) is owned by node \(target.id) (\(target.name)) now")
-                }
-                try await clock.sleep(for: .milliseconds(50))
+            let hasMoved = await waitUntil(within: end - .now, every: .milliseconds(50)) {
+                let status = try? await cluster.status(timeout: .seconds(2))
+                return status?.shards.first { $0.group == group }?.owner == target.id
             }
-            throw CommandFailure(
-                .unavailable, "timed-out",
-                "\(shard) is still moving to node \(target.id). The move continues; `holdfast cluster shards` "
-                    + "shows its progress.")
+            guard hasMoved else {
+                throw CommandFailure(
+                    .unavailable, "timed-out",
+                    "\(shard) is still moving to node \(target.id). The move continues; `holdfast cluster shards` "
+                        + "shows its progress.")
+            }
+            output.show(
+                Moved(shard: shard, owner: target.id.rawValue),
+                text: "\(shard) is owned by node \(target.id) (\(target.name)) now")
         }
     }
 
@@ -174,28 +169,37 @@ struct ClusterRemove: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let clock = ContinuousClock()
-        let end = clock.now + cluster.longLimit
+        let end = ContinuousClock.now + cluster.longLimit
         try await cluster.withCluster(within: cluster.longLimit) { cluster in
             let target = try await cluster.clusterMap().node(node)
-            try check(try await cluster.status(timeout: self.cluster.limit), target)
-            _ = try await cluster.change(.remove(node: target.id), timeout: end - clock.now)
-            await self.cluster.audit("remove", "node \(target.id)", in: cluster)
-            while clock.now < end {
-                if let map = try? await cluster.clusterMap(timeout: .seconds(2)),
-                    map.members.first(where: { $0.id == target.id })?.status == .removed
-                {
-                    return output.show(
-                        Removed(node: target.id.rawValue, name: target.name),
-                        text: "node \(target.id) (\(target.name)) has been emptied and removed")
-                }
-                try await clock.sleep(for: .milliseconds(50))
+            let status = try await cluster.status(timeout: self.cluster.limit)
+            try check(status, target)
+            try await LocalOperator(cluster: cluster, timeout: end - .now).remove(target.id)
+            let obstacle = Self.obstacle(to: target.id, status)
+            if let obstacle, !output.json { StandardError.line("Waiting: \(obstacle)") }
+            let isRemoved = await waitUntil(within: end - .now, every: .milliseconds(50)) {
+                let map = try? await cluster.clusterMap(timeout: .seconds(2))
+                return map?.members.first { $0.id == target.id }?.status == .removed
             }
-            throw CommandFailure(
-                .unavailable, "timed-out",
-                "node \(target.id) is still being emptied. The removal continues; `holdfast cluster members` "
-                    + "shows its progress.")
+            guard isRemoved else {
+                let advice = obstacle ?? "`holdfast cluster members` shows its progress."
+                throw CommandFailure(
+                    .unavailable, "timed-out",
+                    "node \(target.id) is still being emptied. The removal continues; \(advice)")
+            }
+            output.show(
+                Removed(node: target.id.rawValue, name: target.name),
+                text: "node \(target.id) (\(target.name)) has been emptied and removed")
         }
+    }
+
+    /// Names the kinds whose only replicas have nowhere to go; nil if there are none.
+    private static func obstacle(to node: NodeID, _ status: ClusterStatus) -> String? {
+        guard let others = status.programs?.filter({ $0.node != node }) else { return nil }
+        let kinds = Set(status.shards.filter { $0.voters == [node] }.compactMap { ShardID($0.shard)?.kind })
+            .subtracting(others.flatMap(\.kinds).map(\.kind)).filter { !StableName.isReserved($0) }
+        guard !kinds.isEmpty else { return nil }
+        return "no other node runs \(Problem.list(kinds.sorted())). Start one that does, to take over the shards."
     }
 
     /// Without a majority, a shard can neither remove nor add members, so the removal would never end.
@@ -205,9 +209,7 @@ struct ClusterRemove: AsyncParsableCommand {
             shard.voters.contains(target.id) && 2 * shard.voters.count(where: reachable.contains) <= shard.voters.count
         }
         guard !stuck.isEmpty else { return }
-        let names =
-            stuck.prefix(5).map(\.shard).joined(separator: ", ")
-            + (stuck.count > 5 ? " and \(stuck.count - 5) more" : "")
+        let names = Problem.list(stuck.map(\.shard))
         let away = Set(stuck.flatMap(\.voters)).subtracting(reachable).sorted().map { "node \($0)" }.joined(
             separator: ", ")
         throw CommandFailure(
@@ -237,14 +239,9 @@ struct ClusterFinalize: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let floor = FormatVersion.newest
-        try await cluster.withCluster { cluster in
-            _ = try await cluster.change(.finalizeFormat(floor: floor), timeout: self.cluster.limit)
-            await self.cluster.audit("finalize", "format \(floor)", in: cluster)
-        }
+        let floor = try await cluster.act { try await $0.finalizeFormat() }
         output.show(
-            FinalizedFormat(format: floor),
-            text: "the cluster runs on format \(floor); older programs are refused from now on")
+            ["format": floor], text: "the cluster runs on format \(floor); older programs are refused from now on")
     }
 }
 
@@ -271,7 +268,7 @@ struct ClusterErasures: AsyncParsableCommand {
         try AtomicFile.replace(try JSON.encode(list) + [UInt8(ascii: "\n")], at: to, mode: 0o600)
         output.show(
             Written(erasures: list.count, shards: list.shards.count, file: to),
-            text: "\(to): \(counted(list.count, "erasure", "erasures"))")
+            text: "\(to): \(counted(list.count, "erasure"))")
     }
 
     private struct Written: Encodable {

@@ -9,8 +9,8 @@ struct ClusterLog: AsyncParsableCommand, ShowingCommand {
         commandName: "log",
         abstract: "List what operators did, oldest first.",
         discussion: """
-            CALLER is the name in the certificate or token. SOURCE is `http`, or the user and host that the command \
-            line stated. The cluster keeps \(DirectoryState.actsMax) acts, without entities' ids.
+            CALLER is the name in the certificate or token. SOURCE is `http`, `--heal`, or the user and host that \
+            the command line stated. The cluster keeps \(DirectoryState.actsMax) acts, without entities' ids.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -25,25 +25,24 @@ struct ClusterLog: AsyncParsableCommand, ShowingCommand {
     }
 }
 
-extension ClusterOptions {
-    /// Records what the operator did. The act is done even if that fails.
-    /// - Parameter subject: without entities' ids.
-    func audit(_ action: String, _ subject: String, in cluster: Cluster) async {
+/// Acts for the user of the command line.
+struct LocalOperator: ClusterOperator {
+    let cluster: any ClusterAccess
+    let timeout: Duration
+
+    func audit(_ action: String, _ subject: String) async {
         do {
             let act = OperatorAct(source: OperatorAct.localSource, action: action, subject: subject)
-            try await cluster.record(act, timeout: limit)
+            try await cluster.record(act, timeout: timeout)
         } catch {
             StandardError.line("warning: this was done, but may be missing in `cluster log`: \(error.message)")
         }
     }
+}
 
-    /// Runs `body` with a connection to the cluster, and records it if it succeeds.
-    func act<Value>(_ action: String, _ subject: String, _ body: (Cluster) async throws -> Value) async throws -> Value
-    {
-        try await withCluster { cluster in
-            let value = try await body(cluster)
-            await audit(action, subject, in: cluster)
-            return value
-        }
+extension ClusterOptions {
+    /// Connects to the cluster for an operator's act.
+    func act<Value>(_ body: (LocalOperator) async throws -> Value) async throws -> Value {
+        try await withCluster { try await body(LocalOperator(cluster: $0, timeout: limit)) }
     }
 }

@@ -25,7 +25,6 @@ struct ConsumerList: AsyncParsableCommand, ShowingCommand {
         let consumers = try await cluster.withCluster {
             try await $0.consumers(timeout: cluster.limit).list().map { ConsumerDocument($0) }
         }
-        guard !output.json else { return consumers.forEach { StandardOutput.json($0) } }
         guard !consumers.isEmpty else { return }
         var table = TextTable(
             ("NAME", .left), ("KIND", .left), ("BEHIND", .right), ("ACKNOWLEDGED", .left), ("READER", .left))
@@ -35,7 +34,7 @@ struct ConsumerList: AsyncParsableCommand, ShowingCommand {
                 consumer.acknowledgedAt ?? "never",
                 consumer.reader ?? "-")
         }
-        table.print()
+        output.show(consumers, table: table)
     }
 }
 
@@ -56,8 +55,10 @@ struct ConsumerReset: AsyncParsableCommand {
 
     func run() async throws {
         let start = try FeedStart(argument: to)
-        let position = try await cluster.act("reset", "consumer \(name)") {
-            try await $0.consumers(timeout: cluster.limit).reset(name, to: start)
+        let position = try await cluster.act {
+            let position = try await $0.cluster.consumers(timeout: cluster.limit).reset(name, to: start)
+            await $0.audit("reset", "consumer \(name)")
+            return position
         }
         if output.json { StandardOutput.json(["name": name, "position": position.map { "\($0)" }]) }
     }
@@ -76,8 +77,9 @@ struct ConsumerDelete: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        try await cluster.act("delete", "consumer \(name)") {
-            try await $0.consumers(timeout: cluster.limit).delete(name)
+        try await cluster.act {
+            try await $0.cluster.consumers(timeout: cluster.limit).delete(name)
+            await $0.audit("delete", "consumer \(name)")
         }
         if output.json { StandardOutput.json(["name": name]) }
     }

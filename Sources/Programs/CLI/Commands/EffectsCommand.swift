@@ -19,9 +19,7 @@ struct EffectsList: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let handlers = try await cluster.withCluster {
-            try await $0.handlers(timeout: cluster.limit).map { HandlerDocument($0) }
-        }
+        let handlers = try await cluster.withCluster { try await $0.handlers(timeout: cluster.limit) }
         var table = TextTable(("HANDLER", .left), ("NODES", .left), ("WAITING", .right), ("", .left))
         for handler in handlers {
             let nodes = handler.nodes.map { "\($0)" }.joined(separator: " ")
@@ -62,9 +60,7 @@ struct HandlerName: ParsableArguments {
     var name: String
 
     func setPaused(_ isPaused: Bool, _ options: ClusterOptions, _ output: OutputOptions) async throws {
-        try await options.act(isPaused ? "pause" : "resume", name) {
-            try await $0.pauseEffects(of: name, isPaused, timeout: options.limit)
-        }
+        try await options.act { try await $0.pauseEffects(of: name, isPaused) }
         if output.json { StandardOutput.json(["handler": name]) }
     }
 }

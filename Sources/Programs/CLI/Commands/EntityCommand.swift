@@ -195,7 +195,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         }
         guard limit != nil else { return }
         if output.json {
-            StandardOutput.json(Next(next: next))
+            StandardOutput.json(["next": next])
         } else if let next, StandardError.isTerminal {
             StandardError.line("There are more: --after \(next)")
         }
@@ -205,18 +205,6 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         guard !output.json else { return StandardOutput.json(entity) }
         let state = entity.state?.description ?? "null"
         StandardOutput.line("\(Printable.text(entity.id))\t\(entity.revision)\t\(state)")
-    }
-
-    /// The last line of a list with a limit.
-    private struct Next: Encodable {
-        var next: String?
-
-        private enum CodingKeys: CodingKey { case next }
-
-        func encode(to encoder: any Encoder) throws {
-            var container = encoder.container(keyedBy: CodingKeys.self)
-            try container.encode(next, forKey: .next)
-        }
     }
 }
 
@@ -235,13 +223,8 @@ struct EntityTimers: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let timers = try await cluster.withCluster { cluster in
-            let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
-            let found = try await questions.timers(of: entity.id, cancelling: cancel)
-            if cancel != nil { await self.cluster.audit("cancel", "a timer of one \(entity.kind)", in: cluster) }
-            return cancel == nil ? found.map { WorkDocument($0.shard, $0.work) } : []
-        }
-        for timer in timers {
+        let timers = try await cluster.act { try await $0.timers(of: entity.id, kind: entity.kind, cancelling: cancel) }
+        for timer in timers where cancel == nil {
             let cells = [timer.name, timer.due, timer.command].map { Printable.text($0 ?? "") }
             output.show(timer, text: cells.joined(separator: "\t"))
         }
@@ -267,14 +250,11 @@ struct EntityRemake: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let document = try await cluster.act("remake", id == nil ? kind : "one \(kind)") {
-            RebuildDocument(kind, try await $0.remake(id, of: kind, timeout: cluster.limit))
-        }
+        let document = try await cluster.act { try await $0.rebuild(id, of: kind) }
         guard !output.json else { return StandardOutput.json(document) }
-        let nodes = document.nodes.map { "\($0)" }.joined(separator: " ")
         StandardOutput.line(
-            "\(counted(document.entities, "state", "states")) rebuilt on "
-                + "\(document.nodes.count == 1 ? "node" : "nodes") \(nodes)")
+            "\(counted(document.entities, "state")) rebuilt on "
+                + "\(document.nodes.count == 1 ? "node" : "nodes") \(document.nodes.listed)")
         for pending in document.pending {
             StandardOutput.line("node \(pending.node) \(Printable.text(pending.reason))")
         }
@@ -309,17 +289,13 @@ struct EntityErase: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let document = try await cluster.withCluster { cluster in
-            let questions = try await cluster.questions(about: entity.kind, timeout: self.cluster.limit)
-            return try await ErasureDocument(
-                erasing: entity.id, by: questions, patience: wait ? self.cluster.longLimit : .seconds(2)
-            ) { await self.cluster.audit("erase", $0, in: cluster) }
-        }
+        let patience = wait ? cluster.longLimit : .seconds(2)
+        let document = try await cluster.act { try await $0.erase(entity.id, of: entity.kind, patience: patience) }
         if output.json {
             StandardOutput.json(document)
         } else {
             let receipt = document.receipt
-            let nodes = document.clean.map { "\($0)" }.joined(separator: " ")
+            let nodes = document.clean.listed
             StandardOutput.line(
                 "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
                     + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)"))

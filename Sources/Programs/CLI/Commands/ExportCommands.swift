@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import HoldfastGateway
 import HoldfastJournal
+import HoldfastNode
 import HoldfastOperations
 import HoldfastProcesses
 
@@ -41,7 +42,7 @@ struct JournalExport: ParsableCommand {
         guard let to else { return }
         output.show(
             Exported(path: to, entries: entries, lines: sink.lines),
-            text: "\(to): \(entries) entries in \(sink.lines) lines")
+            text: "\(to): \(counted(entries, "entry", "entries")) in \(sink.lines) lines")
     }
 
     private struct Exported: Encodable {
@@ -82,7 +83,8 @@ struct JournalImport: ParsableCommand {
         let summary = importer.summary
         output.show(
             summary,
-            text: "\(data): \(summary.entries) entries of \(summary.shards) shards, as cluster \(summary.cluster)",
+            text: "\(data): \(counted(summary.entries, "entry", "entries")) of \(counted(summary.shards, "shard")), "
+                + "as cluster \(summary.cluster)",
             "Start it with: \(Program.current.name) node --data \(data)")
     }
 }

@@ -83,7 +83,7 @@ struct JournalStatus: ParsableCommand, ShowingCommand {
 
         func print() {
             StandardOutput.line("journal  \(path)")
-            StandardOutput.line("file     \(file), opened \(counted(startCounter, "time", "times"))")
+            StandardOutput.line("file     \(file), opened \(counted(startCounter, "time"))")
             StandardOutput.line("cluster  \(cluster ?? "none yet")")
             StandardOutput.line("node     \(node.map { "\($0)" } ?? "none yet")\(name.map { " (\($0))" } ?? "")")
             StandardOutput.line("")
@@ -309,8 +309,7 @@ struct JournalVerify: AsyncParsableCommand {
             if found.isSound { StandardOutput.line("sound: \(found.text)") }
         }
         guard found.isSound else {
-            let count =
-                "\(found.isCut ? "more than " : "")\(counted(found.problems.count, "problem", "problems"))"
+            let count = "\(found.isCut ? "more than " : "")\(counted(found.problems.count, "problem"))"
             throw CommandFailure.corrupt(
                 source.data.map {
                     "\(reader.path) is damaged: \(count). Stop the node and repair it from its peers: holdfast "
@@ -343,9 +342,9 @@ struct VerificationReport: Encodable {
 
 extension OutputOptions {
     /// Verifies a journal with this program's kinds, and shows the progress.
-    func verify(_ reader: JournalReader) throws -> Verification {
+    func verify(_ reader: JournalReader, label: String = "verifying") throws -> Verification {
         let total = try reader.rowCountMax()
-        return try withProgress("verifying") { bar in
+        return try withProgress(label) { bar in
             try reader.verify(replaying: Verification.kinds) { bar.show($0, of: total) }
         }
     }
@@ -356,7 +355,7 @@ extension Verification {
     static var kinds: [KindRuntime] { KindRuntime.withForms(Program.current.kinds + SystemKinds.all) }
 
     var text: String {
-        "\(entries) entries of \(groups) groups, \(entities) entity states"
+        "\(counted(entries, "entry", "entries")) of \(counted(groups, "group")), \(counted(entities, "entity state"))"
             + (replayed > 0 ? ", \(replayed) of them as their events make them" : "")
     }
 }
@@ -371,7 +370,7 @@ extension ClusterVerification.Report {
         guard sound else { return }
         let entries = shards.reduce(UInt64(0)) { $0 &+ $1.index }
         StandardOutput.line(
-            "sound: \(shards.count) groups, \(entries) entries\(states > 0 ? ", \(states) states" : ""), equal "
-                + "on all nodes that were asked")
+            "sound: \(counted(shards.count, "group")), \(counted(entries, "entry", "entries"))"
+                + "\(states > 0 ? ", \(counted(states, "state"))" : ""), equal on all nodes that were asked")
     }
 }

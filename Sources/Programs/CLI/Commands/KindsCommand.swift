@@ -80,9 +80,7 @@ struct KindsActivate: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        try await cluster.act("activate", "\(kind) version \(version)") {
-            try await $0.questions(about: kind, timeout: cluster.limit).activate(version)
-        }
+        try await cluster.act { try await $0.activate(kind, version: version) }
         if output.json { StandardOutput.json(ActivationDocument(kind: kind, version: version)) }
     }
 }

@@ -89,10 +89,8 @@ struct OutboxRetry: AsyncParsableCommand {
 
     func run() async throws {
         if let id { return try await settle(id, isDropped: false, cluster, output) }
-        let count = try await cluster.act("retry", "work of kind \(kind ?? "any"), handler \(handler ?? "any")") {
-            try await $0.retryWork(ofKind: kind, handler: handler, timeout: cluster.limit)
-        }
-        output.show(RetriedWork(retried: count), text: "tried again: \(count)")
+        let count = try await cluster.act { try await $0.retryWork(ofKind: kind, handler: handler) }
+        output.show(["retried": count], text: "tried again: \(count)")
     }
 }
 
@@ -122,10 +120,6 @@ private func settle(_ id: String, isDropped: Bool, _ options: ClusterOptions, _ 
     guard let (shard, number) = WorkDocument.place(id) else {
         throw ValidationError("the id “\(id)” is not written KIND/SHARD-NUMBER, as in account/3-17.")
     }
-    let timeout = options.limit
-    try await options.act(isDropped ? "drop" : "retry", id) { cluster in
-        try await cluster.questions(about: shard.kind, timeout: timeout).settleWork(
-            in: shard.number, number, isDropped: isDropped)
-    }
+    try await options.act { try await $0.settleWork(in: shard, number, isDropped: isDropped) }
     if output.json { StandardOutput.json(["id": id]) }
 }

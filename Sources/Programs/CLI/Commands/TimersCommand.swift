@@ -1,6 +1,5 @@
 import ArgumentParser
 import HoldfastGateway
-import HoldfastNode
 
 struct TimersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -22,7 +21,7 @@ struct TimersRelease: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let count = try await cluster.act("release", "timers") { try await $0.releaseTimers(timeout: cluster.limit) }
-        output.show(ReleasedTimers(released: count), text: "timers released: \(count)")
+        let count = try await cluster.act { try await $0.releaseTimers() }
+        output.show(["released": count], text: "timers released: \(count)")
     }
 }

@@ -14,17 +14,14 @@ struct ClusterChecks {
     var pausedEffects: [String] = []
 
     static func take(_ cluster: Cluster, timeout: Duration) async -> ClusterChecks {
-        var reading: ClusterChecks
         do throws(Failure) {
-            let status = try await cluster.status(timeout: timeout)
-            let timers = await cluster.heldTimers(status, timeout: timeout)
-            reading = ClusterChecks(status: .success(status), heldTimers: timers)
+            let (map, status) = try await cluster.health(timeout: timeout)
+            var checks = ClusterChecks(status: status, problems: map.problems, pausedEffects: map.pausedEffects ?? [])
+            if let status = try? status.get() { checks.heldTimers = await cluster.heldTimers(status, timeout: timeout) }
+            return checks
         } catch {
-            reading = ClusterChecks(status: .failure(error))
+            return ClusterChecks(status: .failure(error))
         }
-        let map = try? await cluster.clusterMap(timeout: timeout)
-        (reading.problems, reading.pausedEffects) = (map?.problems, map?.pausedEffects ?? [])
-        return reading
     }
 
     var findings: [Finding] {
@@ -32,7 +29,7 @@ struct ClusterChecks {
         case .failure(let failure):
             return [.problem(.cluster, failure.message, nil)] + (problems ?? []).map(Finding.init)
         case .success(let status):
-            let reported = status.problems ?? problems ?? []
+            let reported = status.problems ?? []
             // A single check cannot wait to see whether a problem lasts.
             let fresh = status.diagnosis.filter { problem in !reported.contains { $0.id == problem.id } }
             let found = (reported + fresh).map(Finding.init)
@@ -66,7 +63,7 @@ struct ClusterChecks {
             notes.append(
                 .ok(
                     .timers,
-                    "\(heldTimers.count) timers that were due before the restore are held, the first since "
+                    "\(counted(heldTimers.count, "timer is", "timers are")) held after the restore, the first due at "
                         + "\(Timestamp.iso8601(milliseconds: heldTimers.oldest))",
                     "If they should still fire, run `holdfast timers release`."))
         }

@@ -73,19 +73,14 @@ struct EventReader {
         let history = EntityHistory(
             kind: kind, entity: entity, after: after, from: from, limit: UInt32(clamping: limit),
             consistency: .linearizable)
-        switch await cluster.perform(.history(history), timeout: timeout) {
-        case .document(let body):
-            let page = try JSON.decode(EventPage.self, from: body)
-            if isFirst, page.events.isEmpty, after > 0 {
-                try await cluster.checkRevision(after, of: kind, entity, timeout: timeout)
-            }
-            isFirst = false
-            if let last = page.events.last { after = last.revision }
-            if page.isLast { from = page.through.next }
-            return (page.events, page.isLast)
-        case .failed(let failure): throw failure.failure
-        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node sent an unexpected reply")
+        let page: EventPage = try await cluster.perform(.history(history), timeout: timeout).decoded()
+        if isFirst, page.events.isEmpty, after > 0 {
+            try await cluster.checkRevision(after, of: kind, entity, timeout: timeout)
         }
+        isFirst = false
+        if let last = page.events.last { after = last.revision }
+        if page.isLast { from = page.through.next }
+        return (page.events, page.isLast)
     }
 }
 

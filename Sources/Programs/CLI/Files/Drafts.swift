@@ -1,6 +1,6 @@
 import Dispatch
 import Foundation
-import HoldfastOperations
+import HoldfastPrimitives
 import Synchronization
 
 /// Drafts of this process that are not complete. They are deleted when it ends, by an error, `exit` or a signal.
@@ -23,7 +23,7 @@ enum Drafts {
     /// An unused name beside `path`, or in it. Process numbers are not enough, as they repeat, for example at every
     /// start of a container.
     static func name(for purpose: String) -> String {
-        "\(purpose)-\(getpid())-\(UInt64.random(in: .min ... .max).paddedHex)"
+        "\(purpose)-\(getpid())-\(hexadecimal(UInt64.random(in: .min ... .max)))"
     }
 
     /// Whether a file has a name from `name(for:)` after `prefix`.

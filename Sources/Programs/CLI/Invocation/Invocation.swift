@@ -54,16 +54,16 @@ struct Invocation {
         return failure.kind
     }
 
-    /// Help and version are not errors; all other messages of the parser concern usage.
+    /// Help and version are not errors, unless the command is unknown; the other messages concern usage.
     private func reportParsing(_ error: any Error) -> CommandExit {
+        if let unknown = UnknownCommand.find(arguments, below: HoldfastCommand.configuration) {
+            return report(CommandFailure.usage(unknown.message))
+        }
         let message = Program.current.naming(HoldfastCommand.fullMessage(for: error))
         guard HoldfastCommand.exitCode(for: error) != .success else {
             if !message.isEmpty { StandardOutput.line(message) }
             StandardOutput.flush()
             return .done
-        }
-        if let unknown = UnknownCommand.find(arguments, below: HoldfastCommand.configuration) {
-            return report(CommandFailure.usage(unknown.message))
         }
         if wantsJSON {
             StandardError.line(Self.json(.usage(Program.current.naming(HoldfastCommand.message(for: error)))))
@@ -155,9 +155,9 @@ struct UnknownCommand: Hashable {
     static func find(_ arguments: [String], below root: CommandConfiguration) -> UnknownCommand? {
         var configuration = root
         var path = [name(of: root)]
-        for word in arguments {
+        for word in arguments where word != "help" {
             let below = configuration.subcommands.map { $0.configuration }
-            if below.isEmpty || word.hasPrefix("-") || word == "help" { return nil }
+            if below.isEmpty || word.hasPrefix("-") { return nil }
             guard let next = below.first(where: { name(of: $0) == word || $0.aliases.contains(word) }) else {
                 return UnknownCommand(
                     word: word, group: path.joined(separator: " "),

@@ -1,4 +1,5 @@
 import HoldfastDirectory
+import HoldfastGateway
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -9,9 +10,19 @@ import ServiceLifecycle
 ///
 /// It runs at every start, as a process may end between joining and removing. The removal is an ordinary one, so it
 /// changes no shard that lacks a majority.
-struct Healing: Service {
+struct Healing: Service, ClusterOperator {
     let node: Node
     let logger: Logger
+    let timeout = Duration.seconds(10)
+
+    var cluster: any ClusterAccess { node }
+
+    func audit(_ action: String, _ subject: String) async {
+        let act = OperatorAct(source: "--heal on node \(node.id)", action: action, subject: subject)
+        do { try await node.record(act, timeout: timeout) } catch {
+            logger.warning("a removal may be missing in the cluster's log", metadata: ["error": "\(error)"])
+        }
+    }
 
     func run() async throws {
         // Throws only when the node stops.
@@ -28,7 +39,7 @@ struct Healing: Service {
         }
         for old in predecessors where !old.isReachable {
             do {
-                _ = try await node.change(.remove(node: old.node))
+                try await remove(old.node)
                 logger.notice("removing the member that had this node's address", metadata: ["peer.id": "\(old.node)"])
             } catch {
                 logger.warning(

@@ -79,8 +79,8 @@ struct NodeCommand: AsyncParsableCommand {
         let own = Program.current.kinds.map { $0.kind }
         guard let kind = map?.kinds.first(where: { own.contains($0.name) && $0.shards != shards }) else { return }
         throw CommandFailure.usage(
-            "the cluster has \(kind.shards) shards of “\(kind.name)”, fixed when it was registered, not "
-                + "\(shards): leave --shards out, or give \(kind.shards)")
+            "the cluster has \(counted(kind.shards, "shard")) of “\(kind.name)”, fixed when it was registered, "
+                + "not \(shards): leave --shards out, or give \(kind.shards)")
     }
 }
 

@@ -12,9 +12,11 @@ package struct OutputOptions: ParsableArguments {
     package init() {}
 
     /// Prints a result: `value` with `--json`, otherwise the lines of `text`.
-    package func show(_ value: some Encodable, text: String...) {
+    package func show(_ value: some Encodable, text: String...) { show(value, lines: text) }
+
+    package func show(_ value: some Encodable, lines: [String]) {
         guard !json else { return StandardOutput.json(value) }
-        for line in text { StandardOutput.line(line) }
+        for line in lines { StandardOutput.line(line) }
     }
 
     /// Prints a list: one item a line with `--json`, otherwise the table.
@@ -138,9 +140,4 @@ package struct StepOutput: Sendable {
         if isJSON { StandardOutput.json(report) } else { StandardOutput.line(line) }
         StandardOutput.flush()
     }
-}
-
-/// `1 entry`, `2 entries`.
-func counted(_ count: some BinaryInteger, _ singular: String, _ plural: String) -> String {
-    "\(count) \(count == 1 ? singular : plural)"
 }

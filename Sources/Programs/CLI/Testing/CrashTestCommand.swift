@@ -139,11 +139,7 @@ struct CrashTestCommand: AsyncParsableCommand {
             load.writeHistory(in: path)
             report.folder = path
         }
-        if output.json {
-            StandardOutput.json(report)
-        } else {
-            for line in report.lines { StandardOutput.line(line) }
-        }
+        output.show(report, lines: report.lines)
         guard report.passed else {
             throw CommandFailure(
                 .journal, "crash-test-failed", "the proof failed; seed \(settings.seed), everything is in \(path)")

@@ -85,9 +85,9 @@ struct SimulateCommand: AsyncParsableCommand {
             return try ExhaustiveRun(bounds: bounds, wantsJSON: output.json).run()
         }
         if let seed {
-            try SingleRun(seed: seed, mutation: mutation, isVerbose: verbose, wantsJSON: output.json).run()
+            try SingleRun(seed: seed, mutation: mutation, isVerbose: verbose, output: output).run()
         } else {
-            try ManyRuns(count: seeds ?? 100, from: from, mutation: mutation, wantsJSON: output.json).run()
+            try ManyRuns(count: seeds ?? 100, from: from, mutation: mutation, output: output).run()
         }
     }
 }

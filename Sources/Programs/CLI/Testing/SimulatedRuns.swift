@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastJSON
+import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastSimulator
@@ -9,17 +10,13 @@ struct SingleRun {
     var seed: UInt64
     var mutation: Mutation?
     var isVerbose: Bool
-    var wantsJSON: Bool
+    var output: OutputOptions
 
     func run() throws {
         SeedTrap.watch(seed, command: replayCommand(seed, mutation))
         let trace: ((String) -> Void)? = isVerbose ? { StandardOutput.line($0) } : nil
         let report = Simulation(seed: seed, mutation: mutation, trace: trace).run()
-        if wantsJSON {
-            StandardOutput.json(Summary(report))
-        } else {
-            for line in lines(report) { StandardOutput.line(line) }
-        }
+        output.show(Summary(report), lines: lines(report))
         if let violation = report.violation {
             throw CommandFailure(.journal, "rule-broken", "seed \(seed): \(violation)")
         }
@@ -92,7 +89,7 @@ struct ManyRuns {
     var count: Int
     var from: UInt64
     var mutation: Mutation?
-    var wantsJSON: Bool
+    var output: OutputOptions
 
     func run() throws {
         var campaign = Campaign()
@@ -115,11 +112,7 @@ struct ManyRuns {
         }
         if StandardError.isTerminal { StandardError.write("\r\u{1B}[K") }
         let seconds = (clock.now - start) / .seconds(1)
-        if wantsJSON {
-            StandardOutput.json(Summary(campaign, from, seconds))
-        } else {
-            for line in lines(campaign, seconds) { StandardOutput.line(line) }
-        }
+        output.show(Summary(campaign, from, seconds), lines: lines(campaign, seconds))
         try conclude(campaign)
     }
 
@@ -127,7 +120,8 @@ struct ManyRuns {
         if let first = campaign.failures.first {
             throw CommandFailure(
                 .journal, "rule-broken",
-                "\(campaign.failures.count) of \(campaign.runs) runs broke a rule; the first is seed \(first.seed): \(replayCommand(first.seed))"
+                "\(campaign.failures.count) of \(counted(campaign.runs, "run")) broke a rule; "
+                    + "the first is seed \(first.seed): \(replayCommand(first.seed))"
             )
         }
         guard campaign.passed else {
@@ -138,9 +132,9 @@ struct ManyRuns {
     }
 
     private func lines(_ campaign: Campaign, _ seconds: Double) -> [String] {
+        let runs = counted(campaign.runs, "run")
         let rate = Double(campaign.runs) / max(seconds, 0.001)
-        return ["\(campaign.runs) runs from seed \(from) in \(rounded(seconds)) s: \(rounded(rate)) a second"]
-            + campaign.lines
+        return ["\(runs) from seed \(from) in \(rounded(seconds)) s: \(rounded(rate)) a second"] + campaign.lines
     }
 
     private func rounded(_ value: Double) -> String { "\((value * 10).rounded() / 10)" }

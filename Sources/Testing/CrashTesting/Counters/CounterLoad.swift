@@ -4,6 +4,7 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastLinearizability
+internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 
@@ -44,7 +45,7 @@ package struct CounterLoad: CrashLoad {
         last = Array(repeating: nil, count: entities)
         for read in reads.joined() { last[Int(read.entity)] = read }
         let unread = last.count { $0 == nil }
-        if unread > 0 { test.fail("\(unread) entities could not be read at the end") }
+        if unread > 0 { test.fail("\(counted(unread, "entity", "entities")) could not be read at the end") }
     }
 
     package func check(_ folders: [String], in test: CrashTest, _ report: inout CrashTestReport) throws {
@@ -52,7 +53,7 @@ package struct CounterLoad: CrashLoad {
         measure(calls, &report)
         measureHTTP(callers.filter { $0.http != nil }.map(\.calls), &report)
         if report.outcomesUnknown > 0 {
-            test.fail("\(report.outcomesUnknown) increments were never answered, although all nodes are up")
+            test.fail("\(counted(report.outcomesUnknown, "increment")) got no answer, although all nodes are up")
         }
         var proof = Proof()
         defer { test.fail(proof.findings) }

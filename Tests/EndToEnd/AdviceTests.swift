@@ -1,0 +1,50 @@
+import Foundation
+import HoldfastProcesses
+import Testing
+
+extension EndToEnd {
+    @Suite struct AdviceTests {
+        private let baskets = (Stage.executable as NSString).deletingLastPathComponent + "/Baskets"
+
+        @Test func `help for an unknown command is an error of usage`() async throws {
+            try await Stage.run { stage in
+                for arguments in [["nonsense", "--help"], ["cluster", "nonsense", "--help"], ["help", "nonsense"]] {
+                    let result = try await stage.run(arguments)
+                    #expect(result.exit == .code(64) && result.errors.contains("is not a command"), "\(result)")
+                }
+                for arguments in [["--help"], ["help"], ["help", "cluster"], ["cluster", "remove", "2", "--help"]] {
+                    #expect(try await stage.run(arguments).exit == .code(0))
+                }
+            }
+        }
+
+        @Test func `the removal of the only node with a kind says what it waits for`() async throws {
+            try await Stage.run { stage in
+                let first = try await stage.startOne(arguments: ["--shards", "1"])
+                var launch = try stage.launch("node2", seeds: [first.address], arguments: ["--shards", "1"])
+                launch.executable = baskets
+                let second = try await stage.start(launch)
+                let removal = try await stage.run(["cluster", "remove", "2", "--timeout", "3"], at: first)
+                #expect(removal.exit == .code(69), "\(removal)")
+                #expect(removal.errors.hasPrefix("Waiting: no other node runs basket."), "\(removal)")
+
+                launch = try stage.launch("node3", seeds: [first.address])
+                launch.executable = baskets
+                _ = try await stage.start(launch)
+                #expect(await second.waitForExit(timeout: .seconds(30)) == .code(76))
+            }
+        }
+
+        @Test func `one state and one shard are in the singular`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne(arguments: ["--shards", "1"])
+                _ = try await stage.increment("alice", by: 1, at: node)
+                let move = try await stage.run(["cluster", "move", "counter/1", "1"], at: node)
+                #expect(move.errors.contains("counter has 1 shard,"), "\(move)")
+                await node.stop()
+                let check = try await stage.run(["check", "--data", node.launch.data])
+                #expect(check.output.contains("1 stored state stays as it is"), "\(check)")
+            }
+        }
+    }
+}
