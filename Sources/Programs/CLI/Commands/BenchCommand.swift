@@ -172,7 +172,7 @@ private struct BenchLoad: Sendable {
 }
 
 /// The command of a load: equal for every entity, except for placeholders.
-private final class BenchWork: Sendable {
+final class BenchWork: Sendable {
     /// Another entity of the load, chosen at random.
     static let other = "{other}"
     /// Counts from 1: different in each request.
@@ -180,23 +180,34 @@ private final class BenchWork: Sendable {
 
     let kind: String
     let name: String
-    private let payload: String
+    /// The payload, split at `other`, and each part at `number`.
+    private let parts: [[[UInt8]]]
     private let fixed: [UInt8]?
     private let sent = Atomic(0)
 
     init(kind: String, name: String, payload: String) {
         self.kind = kind
         self.name = name
-        self.payload = payload
+        parts = payload.split(separator: Self.other, omittingEmptySubsequences: false).map { part in
+            part.split(separator: Self.number, omittingEmptySubsequences: false).map { Array($0.utf8) }
+        }
         fixed = payload.contains(Self.other) || payload.contains(Self.number) ? nil : Array(payload.utf8)
     }
 
     /// - Parameter other: returns the name of another entity.
     func payload(other: () -> [UInt8]) -> [UInt8] {
         if let fixed { return fixed }
-        return Array(
-            payload.replacing(Self.other, with: String(decoding: other(), as: UTF8.self))
-                .replacing(Self.number, with: "\(sent.add(1, ordering: .relaxed).newValue)").utf8)
+        let (other, number) = (other(), String(sent.add(1, ordering: .relaxed).newValue))
+        var payload: [UInt8] = []
+        payload.reserveCapacity(64)
+        for (place, part) in parts.enumerated() {
+            if place > 0 { payload += other }
+            for (place, text) in part.enumerated() {
+                if place > 0 { payload += number.utf8 }
+                payload += text
+            }
+        }
+        return payload
     }
 }
 
