@@ -52,10 +52,10 @@ struct ObjectReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     /// In the order of the text, without keys that are not a `Key`.
     var allKeys: [Key] {
-        // An enumeration's case has one key, and in generic code appending costs more than an array of a known size.
+        // An enumeration's case has one key, and in generic code appending costs more than a literal.
         guard document.hasOneMember(object) else { return collectKeys() }
         guard let key = Key(stringValue: document.text(at: object + 1)) else { return [] }
-        return Array(repeating: key, count: 1)
+        return [key]
     }
 
     @inline(never)
