@@ -139,6 +139,12 @@ import Testing
         #expect(code { try JSON.validate(Array("{\(keys.joined(separator: ","))}".utf8)) } == .duplicateKey)
     }
 
+    @Test("A position does not follow a full stop")
+    func joinsPosition() {
+        #expect(JSONError(.invalidValue, "Not a UUID.", offset: 7).description == "Not a UUID, at byte 7")
+        #expect(JSONError(.invalidValue, "Not a UUID.").description == "Not a UUID.")
+    }
+
     @Test("Eighty arrays and objects may stand within one another, and no more")
     func boundsDepth() throws {
         func nested(_ depth: Int, _ open: String, _ close: String) -> [UInt8] {

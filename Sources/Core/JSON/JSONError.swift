@@ -49,7 +49,8 @@ public struct JSONError: Error, Sendable, CustomStringConvertible {
     public var description: String {
         let place = path.isEmpty ? "" : "`\(path)`: "
         let position = offset.map { ", at byte \($0)" } ?? ""
-        return place + reason + position
+        // Foundation's reasons end in a full stop.
+        return place + (offset != nil && reason.last == "." ? String(reason.dropLast()) : reason) + position
     }
 }
 
