@@ -129,6 +129,7 @@ extension Engine {
         case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
         case .needs(let load): park(pending, load, replica)
         case .mustBeTried:
+            pin(command.entity, in: replica)
             crashGuard.test(.request(pending), Execution(command), isKnown: request.attempt == .afterLoss)
         case .reject(let failure):
             replica.tally.counts.rejected += 1
@@ -201,6 +202,7 @@ extension Engine {
             if let load = replica.shard!.loadBeforeRead(of: query.entity, on: view) {
                 return park(pending, load, replica)
             }
+            pin(query.entity, in: replica)
             return crashGuard.test(.request(pending), Execution(query), isKnown: isKnownRisk)
         }
         crashGuard.willRun(query)

@@ -8,6 +8,8 @@ protocol EntityValue: AnyObject, Sendable {
     var bytes: Int { get }
     /// An estimate of its memory. Collections take several times the size of their JSON.
     var memoryBytes: Int { get }
+    /// False if both are a guess from the size of events.
+    var isMeasured: Bool { get }
 
     func decide(command name: String, payload: [UInt8], in context: Context) -> Decided
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8]
@@ -44,6 +46,7 @@ final class TypedValue<E: Entity>: EntityValue {
     /// The size of its JSON; 0 if it was not measured.
     let bytes: Int
     var memoryBytes: Int { 48 + MemoryLayout<E>.size + (kind.hasFixedSize ? 0 : 4 * bytes) }
+    var isMeasured: Bool { true }
 
     init(_ entity: E, of kind: TypedKind<E>, bytes: Int = 0) {
         self.entity = entity

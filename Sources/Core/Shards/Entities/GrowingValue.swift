@@ -30,6 +30,7 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     var bytes: Int { history.start.bytes + history.eventBytes }
     /// A history has up to three states.
     var memoryBytes: Int { 3 * history.start.memoryBytes + 96 * history.runs.count + 5 * history.eventBytes }
+    var isMeasured: Bool { false }
 
     private var kind: TypedKind<E> { history.start.kind }
     private var entity: E { history.state(after: count) }
