@@ -30,6 +30,45 @@ import Testing
         #expect(replica.shard!.entityMemoryBytes > 9_000)
     }
 
+    @Test(arguments: [false, true])
+    func `an entity stays in memory while a request for it waits for a trial`(isQuery: Bool) throws {
+        var settings = EngineSettings()
+        settings.shard.cleanEntitiesMax = 1
+        settings.checkpointInterval = .milliseconds(100)
+        let node = try LoneNode(settings: settings)
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        func change(_ entities: String...) throws {
+            for entity in entities { _ = node.ask(increment(entity, key: "k")) }
+            try node.pass(.seconds(1)) { replica.checkpoints.written == replica.applied }
+        }
+        try change("a")
+        let id = Array("a".utf8)
+        let command = EntityCommand(
+            kind: Counter.kind, entity: id, name: "increment", payload: Array(#"{"by":1}"#.utf8), request: .key(id),
+            attempt: .afterLoss)
+        var query = EntityQuery(kind: Counter.kind, entity: id, name: "balance", payload: [], consistency: .local)
+        query.attempt = .afterLoss
+        node.trialsTakeTime = true
+        _ = node.ask(isQuery ? .query(query) : .command(command))
+        #expect(node.onTrial == 1)
+        try change("b", "c")
+        #expect(replica.shard!.newestRevision(of: id) == 1)
+        node.endTrial()
+        try change("d", "e")
+        #expect(replica.shard!.newestRevision(of: id) == 0)
+    }
+
+    @Test func `a rebuild wakes a replica that rests`() throws {
+        let node = try LoneNode()
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        _ = node.ask(increment("a", key: "k"))
+        func isActive() -> Bool { node.engine.activeReplicas.contains { $0 === replica } }
+        try node.pass(.seconds(20)) { !isActive() }
+        let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, question: .remake([Array("a".utf8)]))
+        _ = node.ask(.cluster(.replica(inquiry)))
+        #expect(isActive() && replica.isBusyWithStates)
+    }
+
     @Test func `large shards share the memory that small ones leave`() {
         #expect(MemoryBudget.limits(used: [0, 0], total: 3_200) == [1_600, 1_600])
         #expect(MemoryBudget.limits(used: [3_000, 0, 150, 900], total: 3_200) == [1_400, 100, 300, 1_400])

@@ -235,7 +235,7 @@ struct CheckpointTests {
         #expect(leader.replica.machine.entityMemoryBytes == bytes)
     }
 
-    @Test("a lower limit of memory evicts what is unchanged, and frees its slots")
+    @Test("a lower limit of memory evicts what is unchanged, a few at a time")
     func memoryLimit() throws {
         var leader = try Leader()
         for number in 100..<200 { _ = try leader.run(.increment("e\(number)", by: Int64(number))) }
@@ -244,10 +244,39 @@ struct CheckpointTests {
         #expect(leader.replica.machine.entities.count == 100)
         try leader.replica.checkpoint()
         #expect(leader.replica.machine.entityMemoryBytes == limit)
-        leader.replica.machine.limitEntityMemory(to: limit)
-        #expect(leader.replica.machine.entities.slots.count == 10)
         for number in (100..<200).reversed() { #expect(try leader.replica.ask("e\(number)").json == "\(number)") }
         #expect(leader.replica.machine.entityMemoryBytes == limit)
+        leader.replica.machine.limitEntityMemory(to: 0, evicting: 3)
+        #expect(leader.replica.machine.entities.count == 7)
+    }
+
+    @Test("a follower keeps few states whose size it has not measured")
+    func unmeasured() throws {
+        var leader = try Leader(KindRuntime(Notes.self))
+        for number in 0..<1_030 { _ = try leader.run(.note("n\(number)", "write", #"{"line":"x"}"#)) }
+        var follower = try Replica(KindRuntime(Notes.self))
+        try follower.follow(leader.log)
+        try follower.checkpoint()
+        try leader.replica.checkpoint()
+        #expect(follower.machine.entities.count == 1_024)
+        #expect(leader.replica.machine.entities.count == 1_030)
+    }
+
+    @Test("an erasure finds an entity in the slot that another one had")
+    func erasureHashes() {
+        var table = EntityTable(settings: ShardSettings(), isComplete: true)
+        func positions(_ id: UInt8) -> [Int] {
+            table.positions(
+                erasedBy: Erasure(
+                    entity: Erasure.hash([id], UniqueID(high: 1, low: 2)), pepper: UniqueID(high: 1, low: 2),
+                    revision: 1, entries: [], keys: [], first: nil))
+        }
+        table.settle(table.add(EntitySlot(id: [1], base: .notLoaded(revision: 0))))
+        #expect(positions(1) == [0])
+        _ = table.forget(0)
+        #expect(positions(1).isEmpty)
+        for id: UInt8 in [2, 3] { _ = table.add(EntitySlot(id: [id], base: .notLoaded(revision: 0))) }
+        #expect([1, 2, 3].map(positions) == [[], [0], [1]])
     }
 
     @Test("a shard asks the journal about new entities only after an eviction or a restart", arguments: [false, true])

@@ -126,10 +126,23 @@ public struct ShardMachine: Sendable {
     /// Entities that the next checkpoint will write.
     public var dirtyEntities: Int { entities.changed.count }
     /// The estimated memory of its entities.
-    package var entityMemoryBytes: Int { entities.memoryBytes }
+    package var entityMemoryBytes: Int { mutating get { entities.memoryBytes } }
 
     /// From now on evicts unchanged entities while `entityMemoryBytes` is above the limit.
-    package mutating func limitEntityMemory(to bytes: Int) { entities.limit(memoryBytes: bytes) }
+    /// - Returns: how many it evicted at once, up to `count`.
+    @discardableResult
+    package mutating func limitEntityMemory(to bytes: Int, evicting count: Int = .max) -> Int {
+        entities.memoryBytesMax = bytes
+        return entities.evictExcess(atMost: count)
+    }
+
+    /// Keeps an entity in memory until `unpin`.
+    package mutating func pin(_ entity: [UInt8]) {
+        if let position = entities.position(of: entity) { entities.pin(position) }
+    }
+
+    /// - Returns: whether any entity stays pinned.
+    package mutating func unpin(except kept: Set<[UInt8]>) -> Bool { entities.unpin(except: kept) }
 
     /// Whether an entity that is not in memory has no state in the journal either.
     @inline(__always)

@@ -14,8 +14,8 @@ public struct ShardSettings: Hashable, Sendable {
     public var timersMax = 1_000_000
     /// Results of key lookups kept in memory.
     public var cachedKeysMax = 4_096
-    /// Unchanged entities kept in memory, within the node's `entityMemoryBytes`. The default bounds the time of an
-    /// erasure, which looks at each.
+    /// Unchanged entities kept in memory, within the node's `entityMemoryBytes`. The default bounds the time of a
+    /// shard's first erasure, which hashes each id.
     public var cleanEntitiesMax = 1 << 20
     /// The approximate bytes of their ids and JSON.
     public var cleanBytesMax = 1 << 30

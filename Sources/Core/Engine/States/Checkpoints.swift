@@ -37,7 +37,7 @@ struct Checkpoints {
 extension Replica {
     /// Whether work on its states needs every tick.
     var isBusyWithStates: Bool {
-        checkpoints.stage != .idle || migration.isUnderWay || transfers.isSending
+        checkpoints.stage != .idle || migration.isUnderWay || transfers.isSending || shard?.hasRebuilds ?? false
     }
 }
 
@@ -159,6 +159,8 @@ extension Engine {
     func checkpointWritten(_ group: GroupID, _ index: LogIndex) {
         guard let replica = replica(group), replica.checkpoints.stage == .writing(index) else { return }
         replica.checkpoints.noteDurable(index)
+        // The next one may be due already.
+        keepActive(replica)
         announceCheckpoint(of: replica)
         replica.shard?.checkpointWritten(index)
         advanceRebuilds(of: replica)

@@ -1,9 +1,16 @@
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Divides a node's memory for entities among its shards.
 struct MemoryBudget {
-    fileprivate var lastDivided: Instant?
+    fileprivate var nextDivision = Instant.zero
+    /// What the shards used at the last division.
+    fileprivate var used: [Int] = []
+    /// The groups that have pinned entities.
+    fileprivate var pinning: Set<GroupID> = []
+    /// They take a few milliseconds.
+    fileprivate static let evictionsPerTick = 8_192
 
     /// A limit for each shard; together they are at most `total`.
     ///
@@ -23,12 +30,34 @@ struct MemoryBudget {
 
 extension Engine {
     func divideMemory() {
-        if let last = memoryBudget.lastDivided, now - last < .seconds(1) { return }
-        memoryBudget.lastDivided = now
-        let shards = replicas.filter(\.isShard)
-        let limits = MemoryBudget.limits(
-            used: shards.map { $0.shard!.entityMemoryBytes },
-            total: settings.entityMemoryBytes ?? EngineSettings.defaultEntityMemoryBytes(of: .max))
-        for (replica, limit) in zip(shards, limits) { replica.shard!.limitEntityMemory(to: limit) }
+        unpinTried()
+        guard now >= memoryBudget.nextDivision else { return }
+        memoryBudget.nextDivision = now + .seconds(1)
+        let shards = replicas.filter { $0.isShard }
+        let used = shards.map { $0.shard!.entityMemoryBytes }
+        guard used != memoryBudget.used else { return }
+        memoryBudget.used = used
+        let total = settings.entityMemoryBytes ?? EngineSettings.defaultEntityMemoryBytes(of: .max)
+        var evictions = MemoryBudget.evictionsPerTick
+        for (replica, limit) in zip(shards, MemoryBudget.limits(used: used, total: total)) {
+            evictions -= replica.shard!.limitEntityMemory(to: limit, evicting: evictions)
+        }
+        if evictions == 0 { memoryBudget.nextDivision = now }
+    }
+
+    /// Keeps an entity in memory while a request for it waits for a trial, which proves nothing without the state.
+    func pin(_ entity: [UInt8], in replica: Replica) {
+        replica.shard!.pin(entity)
+        memoryBudget.pinning.insert(replica.group)
+    }
+
+    private func unpinTried() {
+        guard !memoryBudget.pinning.isEmpty else { return }
+        var waiting: Set<[UInt8]> = []
+        for pending in crashGuard.requests {
+            if case .command(let command) = pending.request { waiting.insert(command.entity) }
+            if case .query(let query) = pending.request { waiting.insert(query.entity) }
+        }
+        memoryBudget.pinning = memoryBudget.pinning.filter { replica($0)?.shard?.unpin(except: waiting) ?? false }
     }
 }

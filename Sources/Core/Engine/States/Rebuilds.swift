@@ -56,6 +56,7 @@ extension Engine {
         guard mayServe(replica) else { return respond(to: pending.origin, .failed(unserved(replica))) }
         for entity in entities { replica.shard!.rebuild(entity) }
         replica.rebuilds.add(pending, entities)
+        keepActive(replica)
         advanceRebuilds(of: replica)
     }
 
@@ -71,6 +72,8 @@ extension Engine {
     /// An entity's events have been read, if they all exist.
     func remade(_ load: LoadRequest, _ result: LoadResult, _ replica: Replica) {
         let entity = load.entity
+        // The next tick asks for further events.
+        keepActive(replica)
         guard !replica.shard!.isRebuilding(entity) else {
             // Too late: the journal has newer events.
             if replica.rebuilds.isAwaited(entity) { replica.shard!.rebuild(entity) }

@@ -351,7 +351,8 @@ extension ShardMachine {
     /// entity can be read again.
     mutating func letGo(_ position: Int) {
         let slot = entities.slots[position]
-        guard runtime.isAbsent || rebuildsWanted.contains(slot.id), slot.proposals == 0, !slot.isErased else { return }
+        guard runtime.isAbsent || rebuildsWanted.contains(slot.id), slot.proposals == 0, !slot.isErased, !slot.isPinned
+        else { return }
         entities.slots[position].base = .notLoaded(revision: slot.revision)
         entities.slots[position].unapplied = []
         entities.slots[position].unappliedReason = nil

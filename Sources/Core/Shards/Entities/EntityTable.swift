@@ -1,3 +1,4 @@
+import HoldfastEntities
 import HoldfastPrimitives
 
 /// The entities that a shard keeps in memory: all that changed since the last written checkpoint, and as many others as
@@ -9,13 +10,20 @@ struct EntityTable: Sendable {
     /// Slots that can be evicted, least recently used first.
     private var evictable = RecencyList()
     private var evictableBytes = 0
+    /// Those of them whose size is a guess. Their number is limited, as a short event can make a large state.
+    private var unmeasured = RecencyList()
+    private static let unmeasuredMax = 1_024
+    private var pinned: [Int] = []
+    /// The `Erasure.hash` of each slot's id, as far as an erasure has computed it; otherwise 0.
+    private var erasureHashes: [UInt64] = []
+    private var pepper: UniqueID?
     /// Indexes of slots that changed since the last checkpoint began, each once.
     private(set) var changed: [Int] = []
     /// Whether it began with an empty shard and has evicted nothing.
     private(set) var isComplete: Bool
     /// The estimated memory of all slots. A changed one counts as it was before, until its checkpoint is written.
     private(set) var memoryBytes = 0
-    private var memoryBytesMax = Int.max
+    var memoryBytesMax = Int.max
     private let countMax: Int
     private let bytesMax: Int
 
@@ -30,11 +38,22 @@ struct EntityTable: Sendable {
     @inline(__always)
     func position(of entity: [UInt8]) -> Int? { index.position(of: entity, in: slots) }
 
+    /// The slots that an erasure concerns. Hashes only the ids that are new since the last one.
+    mutating func positions(erasedBy erasure: Erasure) -> [Int] {
+        if pepper != erasure.pepper { (pepper, erasureHashes) = (erasure.pepper, []) }
+        erasureHashes += repeatElement(0, count: slots.count - erasureHashes.count)
+        for position in slots.indices where erasureHashes[position] == 0 {
+            erasureHashes[position] = Erasure.hash(slots[position].id, erasure.pepper)
+        }
+        return slots.indices.filter { erasureHashes[$0] == erasure.entity && !slots[$0].id.isEmpty }
+    }
+
     /// Adds a slot for an entity without one.
     mutating func add(_ slot: consuming EntitySlot) -> Int {
         let position = free.popLast() ?? slots.count
         if position < slots.count { slots[position] = slot } else { slots.append(slot) }
         index.insert(slots[position].id, at: position)
+        if position < erasureHashes.count { erasureHashes[position] = 0 }
         measure(position)
         return position
     }
@@ -53,12 +72,15 @@ struct EntityTable: Sendable {
         measure(position)
         evictableBytes += Int(slots[position].counted.bytes)
         evictable.use(position)
-        evictExcess()
+        if case .value(let value, _) = slots[position].base, !value.isMeasured { unmeasured.use(position) }
+        if unmeasured.count > Self.unmeasuredMax { evict(unmeasured.oldest) }
+        evictExcess(atMost: 8)
     }
 
     private mutating func unlist(_ position: Int) {
         guard evictable.contains(position) else { return }
         evictable.remove(position)
+        unmeasured.remove(position)
         evictableBytes -= Int(slots[position].counted.bytes)
     }
 
@@ -70,32 +92,34 @@ struct EntityTable: Sendable {
     }
 
     /// Keeps the newest slot, which a request may be about to use.
-    private mutating func evictExcess() {
-        while evictable.count > 1,
+    /// - Returns: how many it evicted.
+    @discardableResult
+    mutating func evictExcess(atMost limit: Int) -> Int {
+        var evicted = 0
+        while evicted < limit, evictable.count > 1,
             evictable.count > countMax || evictableBytes > bytesMax || memoryBytes > memoryBytesMax
         {
             evict(evictable.oldest)
+            evicted += 1
         }
+        return evicted
     }
 
-    /// Sets the limit of `memoryBytes`. Evictable slots may get other positions.
-    mutating func limit(memoryBytes: Int) {
-        memoryBytesMax = memoryBytes
-        evictExcess()
-        if free.count > count, evictable.count == count, free.count * EntitySlot.overhead > memoryBytes { shrink() }
+    mutating func pin(_ position: Int) {
+        guard !slots[position].isPinned else { return }
+        slots[position].isPinned = true
+        pinned.append(position)
+        unlist(position)
     }
 
-    /// Frees the memory of unused slots. Nothing refers to the others, as all are evictable.
-    private mutating func shrink() {
-        let old = slots
-        var order = evictable
-        (slots, free, index, evictable) = ([], [], SlotIndex(), RecencyList())
-        while order.count > 0 {
-            index.insert(old[order.oldest].id, at: slots.count)
-            evictable.use(slots.count)
-            slots.append(old[order.oldest])
-            order.remove(order.oldest)
+    /// - Returns: whether any slot stays pinned.
+    mutating func unpin(except kept: Set<[UInt8]>) -> Bool {
+        for position in pinned where !kept.contains(slots[position].id) {
+            slots[position].isPinned = false
+            settle(position)
         }
+        pinned = pinned.filter { slots[$0].isPinned }
+        return !pinned.isEmpty
     }
 
     /// Evicts a slot if the journal has all of it.
@@ -230,6 +254,8 @@ struct EntitySlot: Sendable {
     var isUnversioned = false
     /// Whether it changed since the last checkpoint began, and is in the table's list of changes.
     var isChanged = false
+    /// Whether a forked copy is going to try a request on it.
+    var isPinned = false
 
     enum Base: Sendable {
         /// In the journal, at `revision` minus the events in `unapplied`.
@@ -254,7 +280,7 @@ struct EntitySlot: Sendable {
     }
 
     /// The slot, its places in the index and the list of evictable slots, and the allocation of its id.
-    fileprivate static var overhead: Int { MemoryLayout<Self>.stride + 16 + 24 + 48 }
+    private static var overhead: Int { MemoryLayout<Self>.stride + 16 + 24 + 48 }
 
     /// The approximate bytes of its id and its state's JSON, and an estimate of all the memory that it takes.
     /// `mutating`, so that the call does not copy the slot.
@@ -297,7 +323,7 @@ struct EntitySlot: Sendable {
     var readsEvents: Bool { if case .value = base { unapplied.isEmpty } else { false } }
 
     /// Whether it can leave memory: the journal's newest checkpoint has all of it, and nothing uses it.
-    var isEvictable: Bool { !isChanged && checkpointPosition < 0 && proposals == 0 }
+    var isEvictable: Bool { !isChanged && checkpointPosition < 0 && proposals == 0 && !isPinned }
 
     /// From now on keeps events without running the entity's code.
     mutating func halt(version: UInt32, reason: String) {

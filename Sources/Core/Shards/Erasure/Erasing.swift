@@ -113,8 +113,7 @@ extension ShardMachine {
             entity: nil, hash: erasure.entity, pepper: erasure.pepper, revision: erasure.revision, index: index,
             entries: indexes,
             first: LogIndex(erasure.first ?? 0))
-        for position in entities.slots.indices
-        where !entities.slots[position].id.isEmpty && isErased(entities.slots[position].id) {
+        for position in entities.positions(erasedBy: erasure) {
             scrub.entity = entities.slots[position].id
             fillErased(position)
             entities.slots[position].base = blank(at: erasure.revision)
