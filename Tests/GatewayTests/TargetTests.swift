@@ -5,6 +5,11 @@ import Testing
 @testable import HoldfastGateway
 
 @Suite struct TargetTests {
+    @Test func `a Kelvin sign in a field's name is no K`() throws {
+        #expect(try RequestHead.field(Array("Idempotency-Key: a".utf8)).name == .idempotencyKey)
+        #expect(throws: GatewayError.self) { try RequestHead.field(Array("Idempotency-\u{212A}ey: a".utf8)) }
+    }
+
     @Test func `a combining mark does not hide the separator before it`() throws {
         let query = try RequestTarget("/v1/cluster?a=\u{301}&\u{301}=b").query
         #expect(query.map { [$0.name, $0.value] } == [["a", "\u{301}"], ["\u{301}", "b"]])

@@ -28,7 +28,7 @@ final class RequestHead {
         .authorization, .contentLength, .contentType, .idempotencyKey, .lastEventID, .origin, .fetchSite,
     ]
 
-    /// Names as most clients write them, which saves checking them and converting them to small letters.
+    /// Names as most clients write them, which saves converting them to small letters.
     private static let commonNames: [HTTPField.Name] = [
         .hostField, .contentType, .contentLength, .idempotencyKey, .authorization, .accept, .acceptEncoding, .userAgent,
         .connection,
@@ -110,9 +110,10 @@ final class RequestHead {
     }
 
     private static func name(_ bytes: ArraySlice<UInt8>) -> HTTPField.Name? {
+        // First, as `==` takes some other characters for ASCII letters.
+        guard bytes.allSatisfy(\.isTokenByte) else { return nil }
         let text = String(decoding: bytes, as: UTF8.self)
-        if let common = commonNames.first(where: { $0.rawName == text }) { return common }
-        return bytes.allSatisfy(\.isTokenByte) ? HTTPField.Name(text) : nil
+        return commonNames.first { $0.rawName == text } ?? HTTPField.Name(text)
     }
 
     func add(_ line: [UInt8]) throws(GatewayError) {
