@@ -103,12 +103,13 @@ struct Groups {
     private(set) var all: [Replica] = []
     /// Those that were used since the last tick, or wait for something.
     private(set) var active: [Replica] = []
-    /// The position in `all` at which the sweep continues.
-    private var sweepStart = 0
+    private var ticks = 0
     /// Something has changed that concerns every replica: the next tick sweeps over all.
     var isFullSweepDue = false
-    /// A tick sweeps over at least this many replicas, and a whole sweep takes at most this many ticks.
-    private static let (sweptMin, sweepTicksMax) = (16, 64)
+    /// For the simulator: few replicas are swept as rarely as many.
+    var sweepsSlowly = false
+    /// A tick sweeps over about this many replicas, or more if a whole sweep would take more than this many ticks.
+    private static let (sweptPerTick, sweepTicksMax) = (16, 64)
     /// Cached, as every request needs it.
     private(set) var directory: Replica?
     /// Groups that were retired here and have no replica: they are never recreated from their first configuration.
@@ -144,10 +145,10 @@ struct Groups {
 
     /// Begins a tick. Returns the replicas whose turn it is, which are active for this tick.
     mutating func sweep() -> ArraySlice<Replica> {
-        let count = isFullSweepDue ? all.count : max(Self.sweptMin, all.count / Self.sweepTicksMax + 1)
-        if count >= all.count || sweepStart >= all.count { sweepStart = 0 }
-        let swept = all[sweepStart...].prefix(count)
-        (sweepStart, isFullSweepDue) = (swept.endIndex, false)
+        let parts = sweepsSlowly ? Self.sweepTicksMax : min(Self.sweepTicksMax, all.count / Self.sweptPerTick + 1)
+        let part = ticks % parts
+        let swept = isFullSweepDue ? all[...] : all[all.count * part / parts..<all.count * (part + 1) / parts]
+        (ticks, isFullSweepDue) = (ticks + 1, false)
         for replica in swept { keepActive(replica, visits: 1) }
         if swept.count == all.count { active = all }
         return swept

@@ -154,10 +154,14 @@ extension Engine {
             let replica = due.steps[next]
             next += 1
             replica.isDirty = false
-            run(replica) { raft, outputs in raft.replicate(now: now, into: &outputs) }
+            if replica.raft.role == .leader {
+                run(replica) { raft, outputs in raft.replicate(now: now, into: &outputs) }
+            } else {
+                drain(replica)
+            }
             replica.callers.closeRound()
         }
-        due.steps.removeAll(keepingCapacity: true)
+        if next > 0 { due.steps.removeAll(keepingCapacity: true) }
         gatherCommits()
         gatherLoads()
         gatherTrials()

@@ -138,6 +138,8 @@ extension Simulation {
             cluster: cluster, node: node, runtimes: runtimes(of: host),
             settings: settings, seed: generator.next(), now: now, wall: wall(host),
             recorder: poisons.isEmpty ? nil : PoisonRecorder(host), lastExecution: host.lastExecution)
+        var sweeping = RandomGenerator(seed: ~seed)
+        if sweeping.next() % 3 == 0 { engine.sweepSlowly() }
         host.fatalExecution = nil
         host.engine = engine
         host.isProceeding = false
