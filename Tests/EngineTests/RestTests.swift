@@ -111,6 +111,30 @@ import Testing
         #expect(hasDigests == (version > 2))
     }
 
+    @Test func `owners at rest hand over to newer code as soon as a node with it is fit`() throws {
+        let cluster = try cluster()
+        let engine = cluster.engines[0]
+        func hear(_ message: PeerMessage) throws {
+            var writer = ByteWriter()
+            writer.write(message)
+            for peer in engine.peers.order { try engine.received(writer.bytes, from: peer) }
+        }
+        func owned() -> Int { engine.replicas.count { $0.isShard && $0.servingTerm != nil } }
+        cluster.loses = { _, message in
+            switch message {
+            case .pulse, .kinds: true
+            default: false
+            }
+        }
+        try hear(.pulse(isImpaired: true))
+        try hear(.kinds([Alarm.kind, "\(Alarm.kind):2"]))
+        try cluster.pass(.milliseconds(300))
+        #expect(owned() == 50)
+        try hear(.pulse(isImpaired: false))
+        try cluster.pass(.milliseconds(50))
+        #expect(owned() == 0)
+    }
+
     @Test func `the sweep finds a replica that nothing woke`() throws {
         let cluster = try cluster()
         for replica in cluster.engines[1].replicas { replica.journaledCommit = .zero }

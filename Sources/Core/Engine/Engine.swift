@@ -269,7 +269,7 @@ extension Engine {
         expireRequests()
         resumeCopies(after: gap)
         advanceSendings()
-        for replica in swept where replica.servingTerm != nil && mayServe(replica) { settleVersion(of: replica) }
+        for replica in swept { replica.activation.isDue = true }
         for replica in activeReplicas { visit(replica) }
         compareStates(among: swept)
         divideMemory()
@@ -291,7 +291,7 @@ extension Engine {
         if replica.raft.role == .leader {
             // It has waited for the cluster's migration.
             if replica.servingTerm == nil, replica.raft.isServing { followRole(replica) }
-            if !mayServe(replica) { settleVersion(of: replica) }
+            if replica.activation.isDue || !mayServe(replica) { settleVersion(of: replica) }
             work(on: replica)
         }
         advanceRebuilds(of: replica)
@@ -303,7 +303,7 @@ extension Engine {
             replica.fence == nil, !replica.isBusyWithStates
         else { return true }
         guard replica.raft.role == .leader else { return false }
-        return replica.servingTerm == nil || replica.isReportDue || !mayServe(replica)
+        return replica.servingTerm == nil || replica.isReportDue || replica.activation.isDue || !mayServe(replica)
             || replica.shard?.backlogs(floor: floor).contains { $0.count > 0 } ?? false
     }
 

@@ -47,8 +47,11 @@ struct Comparison {
 extension Engine {
     func compareStates(among swept: ArraySlice<Replica>) {
         guard !isStopping, !disk.isImpaired else { return }
-        if let replica = comparedGroup.flatMap(replica), replica.comparison.round != nil { return compare(replica) }
-        for replica in swept where isComparisonDue(replica) {
+        let last = comparedGroup.flatMap(replica)
+        if let last, last.comparison.round != nil { return compare(last) }
+        // After a rebuild, the same shard is due again at once.
+        let repaired = [last].compactMap { $0 }.filter { !$0.comparison.rebuilt.isEmpty }
+        for replica in repaired + swept where isComparisonDue(replica) {
             guard let index = appendComparisonPoint(to: replica) else { continue }
             replica.comparison.round = Round(point: index, begun: now)
             comparedGroup = replica.group

@@ -18,6 +18,8 @@ struct VersionActivation {
     fileprivate var last: (term: Term, version: UInt32)?
     /// The term in which this node last activated its form.
     fileprivate var formTerm: Term?
+    /// Whether the next tick calls `settleVersion`: the sweep has come, or its last attempt may have failed.
+    var isDue = false
 }
 
 extension Engine {
@@ -83,6 +85,7 @@ extension Engine {
     /// Activates this program's code, or hands the shard to a node that may serve it. Called from time to time while
     /// this node leads.
     func settleVersion(of replica: Replica) {
+        replica.activation.isDue = false
         guard replica.servingTerm != nil, !isStopping, replica.isShard else { return }
         // Read as in `mayServe`.
         let own = replica.shard!.runtime.version
@@ -97,10 +100,12 @@ extension Engine {
         let isBehind = replica.raft.configuration.voters.contains { peer in
             peer != node && runsNextCode(replica, on: peer)
         }
+        if isBehind { replica.activation.isDue = true }
         if isBehind || !mayServe(replica) { handOver(replica, isForVersion: true) }
     }
 
     private func activate(_ replica: Replica) {
+        replica.activation.isDue = true
         guard !disk.isImpaired, !isFenced(replica) else { return }
         let (own, term) = (replica.shard!.runtime.version, replica.raft.term)
         if own > replica.shard!.version {
