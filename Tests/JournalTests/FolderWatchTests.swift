@@ -91,7 +91,8 @@ import Testing
         let file = try JournalFile.withGroup(folder)
         for _ in 0..<8 { try file.write(batch { $0.append(group1, maker.increments(1)) }) }
         try file.begin()
-        try file.append(maker.increments(1), to: file.active(group1))
+        var entriesLeft = 1
+        try file.append(maker.increments(1), to: file.active(group1), &entriesLeft)
         try change.make(folder)
         #expect(journalError { try file.finish() }?.message.contains("has changed under the running node") == true)
         #expect(file.failure != nil)
