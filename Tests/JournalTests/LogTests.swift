@@ -47,7 +47,8 @@ import Testing
         let entries = log.increments(5)
         try file.write(batch { $0.append(group1, entries) })
         try file.begin()
-        try file.append(log.increments(3), to: file.active(group1))
+        var entriesLeft = 1
+        try file.append(log.increments(3), to: file.active(group1), &entriesLeft)
         kill(file)
         let (again, recovery) = try JournalFile.opened(folder)
         #expect(recovery.groups[0].log.entries == entries)
