@@ -47,7 +47,7 @@ import Testing
         let entries = log.increments(5)
         try file.write(batch { $0.append(group1, entries) })
         try file.begin()
-        var entriesLeft = 1
+        var entriesLeft = 3
         try file.append(log.increments(3), to: file.active(group1), &entriesLeft)
         kill(file)
         let (again, recovery) = try JournalFile.opened(folder)
