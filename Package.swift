@@ -100,8 +100,7 @@ let package = Package(
             "Nodes/Node",
             core(
                 "HoldfastJournal", "HoldfastTransport", "HoldfastClient", "HoldfastSchemas", "CHoldfastFork", .nioCore,
-                .nioPosix,
-                .logging, .serviceLifecycle, .tracing)),
+                .nioPosix, .logging, .serviceLifecycle, .tracing)),
         .module(
             "Nodes/Gateway",
             core(
@@ -191,9 +190,7 @@ let package = Package(
         // The simulator without the command line, for tools/simulate.
         .executableTarget(name: "SimulatorRuns", dependencies: ["HoldfastSimulator"], path: "tools/simulator"),
         // The operations whose instructions tools/bench-guard counts.
-        .executableTarget(
-            name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/bench/FixedWork"),
-
+        .executableTarget(name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/bench/FixedWork"),
         // The disk and SQLite alone, for tools/measure.
         .executableTarget(
             name: "BenchLimits", dependencies: ["CHoldfastSQLite", "HoldfastJournal", "HoldfastPrimitives"],
@@ -231,24 +228,14 @@ let package = Package(
             ]),
         // An application with a bug, run in its own processes.
         .target(name: "Fragile", dependencies: ["Holdfast"], path: "Tests/Support/Fragile"),
-        .executableTarget(
-            name: "FragileNode", dependencies: ["Fragile"], path: "Tests/Support/FragileNode"),
+        .executableTarget(name: "FragileNode", dependencies: ["Fragile"], path: "Tests/Support/FragileNode"),
         // An application and its next version, whose accounts are those of the tutorial. The first has the example's.
-        .executableTarget(
-            name: "BankBefore",
-            dependencies: ["HoldfastCommands", "HoldfastReadModels", "HoldfastWebhooks"],
-            path: "Tests/Support/Bank/Before"),
-        .executableTarget(
-            name: "Bank", dependencies: ["HoldfastCommands", "HoldfastReadModels", "HoldfastWebhooks"],
-            path: "Tests/Support/Bank/After"),
-        .executableTarget(name: "Baskets", dependencies: ["HoldfastCommands"], path: "Tests/Support/Baskets"),
+        .application("BankBefore", in: "Bank/Before", ["HoldfastReadModels", "HoldfastWebhooks"]),
+        .application("Bank", in: "Bank/After", ["HoldfastReadModels", "HoldfastWebhooks"]),
+        .application("Baskets", in: "Baskets"),
         // The two versions of the tutorial's ticket shop.
-        .executableTarget(
-            name: "ShopBefore", dependencies: ["HoldfastCommands", "HoldfastMacros", "HoldfastReadModels"],
-            path: "Tests/Support/Shop/Before", packageAccess: false),
-        .executableTarget(
-            name: "Shop", dependencies: ["HoldfastCommands", "HoldfastMacros", "HoldfastReadModels"],
-            path: "Tests/Support/Shop/After", packageAccess: false),
+        .application("ShopBefore", in: "Shop/Before", ["HoldfastMacros", "HoldfastReadModels"]),
+        .application("Shop", in: "Shop/After", ["HoldfastMacros", "HoldfastReadModels"]),
         .testTarget(name: "SimulatorTests", dependencies: ["HoldfastSimulator"]),
         .testTarget(name: "CrashTestingTests", dependencies: ["HoldfastCrashTesting"]),
         .testTarget(name: "HoldfastTestingTests", dependencies: ["HoldfastTesting", "Holdfast"]),
@@ -269,8 +256,7 @@ let package = Package(
             name: "EndToEndTests",
             dependencies: [
                 "HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "Baskets", "FragileNode", "Shop",
-                "ShopBefore",
-                "Transcripts",
+                "ShopBefore", "Transcripts",
             ],
             path: "Tests/EndToEnd", exclude: ["Golden", "Transcripts"]),
     ]
@@ -346,6 +332,12 @@ extension Target {
         return .target(
             name: name.hasPrefix("Holdfast") ? name : "Holdfast" + name, dependencies: dependencies,
             path: "Sources/" + folder, resources: resources)
+    }
+
+    /// A program in `Tests/Support`, which can use only what any application can.
+    static func application(_ name: String, in path: String, _ uses: [Dependency] = []) -> Target {
+        .executableTarget(
+            name: name, dependencies: ["HoldfastCommands"] + uses, path: "Tests/Support/\(path)", packageAccess: false)
     }
 }
 
