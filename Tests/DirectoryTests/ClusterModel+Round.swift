@@ -82,13 +82,13 @@ extension ClusterModel {
         let group = groups[offset]
         if let leader = group.leader, isAlive(leader), group.voters.contains(leader), hasQuorum(group) { return }
         groups[offset].leader = nil
-        let heirs = group.voters.filter { isAlive($0) && group.caughtUp.contains($0) }
-        guard !heirs.isEmpty, group.voters.count(where: { isAlive($0) }) > group.voters.count / 2 else {
+        let successors = group.voters.filter { isAlive($0) && group.caughtUp.contains($0) }
+        guard !successors.isEmpty, group.voters.count(where: { isAlive($0) }) > group.voters.count / 2 else {
             // A lagging voter has only lost contact: its log still holds what was committed.
             for node in group.voters where isAlive(node) { groups[offset].caughtUp.insert(node) }
             return
         }
-        groups[offset].leader = heirs[Int.random(in: 0..<heirs.count, using: &generator)]
+        groups[offset].leader = successors[Int.random(in: 0..<successors.count, using: &generator)]
         groups[offset].term += 1
     }
 

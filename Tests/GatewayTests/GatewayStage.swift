@@ -24,7 +24,7 @@ enum GatewayStage {
         var configuration = GatewayConfiguration(address: "127.0.0.1:0")
         configuration.logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         change(&configuration)
-        let gateway = Gateway(backend: backend, entrance: try GatewayPort(configuration))
+        let gateway = Gateway(backend: backend, httpPort: try GatewayPort(configuration))
         let services = ServiceGroup(
             configuration: ServiceGroupConfiguration(services: [gateway], logger: configuration.logger))
         try await withThrowingTaskGroup(of: Void.self) { group in

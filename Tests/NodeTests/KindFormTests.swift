@@ -154,7 +154,7 @@ struct KindFormTests {
         var shards = try runtimes.map { try ShardMachine(runtime: $0, settings: ShardSettings(), restored: .newborn) }
         let record = shards[0].formRecord(wall: WallTime(milliseconds: 0), at: .zero, salt: .zero)
         _ = try shards[1].apply(Entry(term: Term(1), index: LogIndex(1), type: .record, payload: record, checksum: 0))
-        #expect(shards[1].stateMark == runtimes[1].form?.id && shards[1].forms.version(of: shards[1].stateMark) == 1)
+        #expect(shards[1].codeID == runtimes[1].form?.id && shards[1].forms.version(of: shards[1].codeID) == 1)
     }
 
     @Test func `events stay readable with new cases and optional members only`() {

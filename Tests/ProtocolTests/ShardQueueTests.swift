@@ -64,11 +64,11 @@ import Testing
         var program = Program()
         let open = program.begin(.increment(), to: 1)
         let id = try #require(program.session(open))
-        for shard in 2...UInt32(CallTable.lanesMax) + 2 {
+        for shard in 2...UInt32(CallTable.queuesMax) + 2 {
             let call = program.begin(.increment(), to: shard)
             program.answer(call, .done)
         }
-        #expect(program.table.laneCount <= CallTable.lanesMax)
+        #expect(program.table.queueCount <= CallTable.queuesMax)
         #expect(program.next(to: 1)?.client == id.client)
         // An id is never used for two commands: the session after a forgotten one has a new id.
         #expect(program.next(to: 2)?.number == 1)

@@ -82,7 +82,7 @@ public final class Engine {
     ///   - seed: for election jitter; a different one at every start.
     ///   - entropy: random bits for values that must be unguessable; by default they follow from `seed`, as a
     ///     simulation wants.
-    ///   - mark: receives the name of each execution, from the recovery on.
+    ///   - recorder: receives the name of each execution, from the recovery on.
     ///   - lastExecution: what the last process of this node was executing when it ended.
     public init(
         recovery: Recovery, cluster: UniqueID, node: NodeID, runtimes: [KindRuntime], settings: EngineSettings,
@@ -227,12 +227,12 @@ extension Engine {
     /// - Parameter isForVersion: hand over only to a node whose code may serve the shard. Otherwise such a node is
     ///   preferred.
     func handOver(_ replica: Replica, isForVersion: Bool = false) {
-        var heirs = replica.raft.progress.filter { !$0.isLearner && $0.isActive && isFit($0.node) }
-        let servants = heirs.filter { mayServe(replica, on: $0.node) }
-        if isForVersion || !servants.isEmpty { heirs = servants }
-        guard let heir = heirs.max(by: { ($0.matching, $1.node) < ($1.matching, $0.node) }) else { return }
+        var successors = replica.raft.progress.filter { !$0.isLearner && $0.isActive && isFit($0.node) }
+        let serving = successors.filter { mayServe(replica, on: $0.node) }
+        if isForVersion || !serving.isEmpty { successors = serving }
+        guard let successor = successors.max(by: { ($0.matching, $1.node) < ($1.matching, $0.node) }) else { return }
         step(replica) { raft, outputs in
-            try? raft.transferLeadership(to: heir.node, now: now, into: &outputs)
+            try? raft.transferLeadership(to: successor.node, now: now, into: &outputs)
         }
     }
 

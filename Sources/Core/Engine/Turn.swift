@@ -317,7 +317,7 @@ extension Engine {
     }
 
     /// The replica is given up: answer everybody who still waits for it.
-    func letGo(of replica: Replica) {
+    func failCallers(of replica: Replica) {
         for origin in replica.rebuilds.take(where: { _ in true }) { respond(to: origin, .failed(.moving)) }
         if replica.servingTerm != nil { dropLeadership(replica) } else { releaseCallers(of: replica) }
         for pending in replica.callers.takeQueue() { respond(to: pending.origin, .failed(.moving)) }

@@ -109,7 +109,7 @@ extension ShardMachine {
     func row(of position: Int, _ content: EntityRow.Content) -> EntityRow {
         EntityRow(
             entity: entities.slots[position].id, content: content,
-            version: clock.age == nil || entities.slots[position].isUnversioned ? nil : stateMark)
+            version: clock.age == nil || entities.slots[position].isUnversioned ? nil : codeID)
     }
 
     /// Up to `limit` loads of states that `changedEntities` lacks.

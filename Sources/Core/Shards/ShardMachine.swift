@@ -52,7 +52,7 @@ public struct ShardMachine: Sendable {
     /// Whether this program has the serving version and form.
     package internal(set) var runsServingCode = false
     /// What this program writes as the version of its states; see `ShardForms`.
-    package internal(set) var stateMark: UInt32 = 0
+    package internal(set) var codeID: UInt32 = 0
     /// Entities whose replicas have different states after the same events and the same code version.
     public internal(set) var quarantines: Set<String>
     /// The newest empty entry: every replica takes a checkpoint there, so that their states can be compared.

@@ -188,13 +188,13 @@ extension KindQuestions {
 
     /// The progress of an erasure.
     /// - Parameter patience: how long to wait until every replica's journal is clean.
-    package func standing(of receipt: ErasureReceipt, in shard: ShardID, patience: Duration) async throws(Failure)
+    package func progress(of receipt: ErasureReceipt, in shard: ShardID, patience: Duration) async throws(Failure)
         -> ErasureProgress
     {
         let end = ContinuousClock.now + patience
         while true {
-            let standing: ErasureProgress = try await response(shard.number, .erasure(at: receipt.index)).decoded()
-            guard !standing.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return standing }
+            let progress: ErasureProgress = try await response(shard.number, .erasure(at: receipt.index)).decoded()
+            guard !progress.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return progress }
             try? await Task.sleep(for: .milliseconds(20))
         }
     }

@@ -18,26 +18,26 @@ public final class Gateway: Service {
     ///
     /// Half of the cores, as the node needs the others, and more loops pass it smaller batches.
     private static var threadCount: Int { min(max(System.coreCount / 2, 1), 4) }
-    private let entrance: GatewayPort
+    private let httpPort: GatewayPort
     private let listening = AsyncStream.makeStream(of: String.self)
 
     /// Uses TLS with the node's own certificate, if the node has one.
     ///
     /// - Throws: `NodeError.configuration` for an invalid address, route or file of tokens.
     public convenience init(node: Node, configuration: GatewayConfiguration) throws(NodeError) {
-        self.init(node: node, entrance: try GatewayPort(unreserved: configuration))
+        self.init(node: node, httpPort: try GatewayPort(unreserved: configuration))
     }
 
-    package convenience init(node: Node, entrance: GatewayPort) {
-        self.init(backend: node, entrance: entrance, security: node.security)
+    package convenience init(node: Node, httpPort: GatewayPort) {
+        self.init(backend: node, httpPort: httpPort, security: node.security)
     }
 
-    init(backend: any GatewayBackend, entrance: GatewayPort, security: TransportSecurity? = nil) {
-        let configuration = entrance.configuration
-        self.entrance = entrance
+    init(backend: any GatewayBackend, httpPort: GatewayPort, security: TransportSecurity? = nil) {
+        let configuration = httpPort.configuration
+        self.httpPort = httpPort
         responder = Responder(
-            backend, configuration, access: entrance.access, application: entrance.application, security: security,
-            isLoopbackOnly: entrance.listen.isLoopback && entrance.access == nil && security == nil
+            backend, configuration, access: httpPort.access, application: httpPort.application, security: security,
+            isLoopbackOnly: httpPort.listen.isLoopback && httpPort.access == nil && security == nil
                 && !configuration.isInsecureAllowed)
     }
 
@@ -60,10 +60,10 @@ public final class Gateway: Service {
         let listeners: [any Channel]
         do {
             let reservation: PortReservation
-            if let made = entrance.reservation {
+            if let made = httpPort.reservation {
                 reservation = made
             } else {
-                reservation = try await threads.next().submit { [listen = entrance.listen] in
+                reservation = try await threads.next().submit { [listen = httpPort.listen] in
                     try PortReservation(listen)
                 }.get()
             }
@@ -71,10 +71,10 @@ public final class Gateway: Service {
             listeners = try await self.listeners(on: threads, port: reservation.port).get()
         } catch {
             try? await threads.shutdownGracefully()
-            throw GatewayPort.closed(entrance.listen, error)
+            throw GatewayPort.closed(httpPort.listen, error)
         }
         listening.continuation.yield(
-            NetworkAddress(host: entrance.listen.host, port: listeners[0].localAddress?.port ?? 0).description)
+            NetworkAddress(host: httpPort.listen.host, port: listeners[0].localAddress?.port ?? 0).description)
         let (connections, streams) = (responder.connections, responder.streams)
         async let _ = responder.tick()
         // Throws if the group is cancelled; then the gateway does not wait for clients.
@@ -98,7 +98,7 @@ public final class Gateway: Service {
             uniqueKeysWithValues: threads.makeIterator().map { (ObjectIdentifier($0), GatewayLoop($0, responder)) })
         for loop in loops.values { loop.startCheckingTimeouts() }
         return Sockets.listen(
-            on: NetworkAddress(host: entrance.listen.host, port: port), threads,
+            on: NetworkAddress(host: httpPort.listen.host, port: port), threads,
             gate: {
                 AcceptGate(responder.accepting, connectionsMax: responder.configuration.connectionsMax, logger: logger)
             }

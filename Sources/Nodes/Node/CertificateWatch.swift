@@ -76,7 +76,7 @@ package struct CertificateTerm: Hashable, Sendable {
     }
 
     /// - Parameter now: seconds since 1970.
-    package func standing(at now: Int64) -> Validity {
+    package func validity(at now: Int64) -> Validity {
         if now > end { return .ended }
         if now < begin { return .early }
         return end - now < Self.warningSeconds ? .endsSoon : .valid

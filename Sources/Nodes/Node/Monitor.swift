@@ -82,7 +82,7 @@ final class Monitor: Sendable {
             let message = "the write-ahead log of node \(node) has \(disk.walBytes >> 20) MiB and grows"
             found.append(Problem(.walHeld, nodes: [node], message))
         }
-        for term in certificates where [.endsSoon, .ended].contains(term.standing(at: now.milliseconds / 1_000)) {
+        for term in certificates where [.endsSoon, .ended].contains(term.validity(at: now.milliseconds / 1_000)) {
             let end = Timestamp.iso8601(milliseconds: term.end * 1_000)
             let message = "the \(term.file) of node \(node) is valid until \(end)"
             found.append(Problem(.certificateExpiring, nodes: [node], subject: term.file, message))

@@ -190,12 +190,12 @@ extension EntryRecord {
 
 /// The receiving shard's key for a message of another entity.
 private struct MessageNumber: Hashable {
-    var lane: UInt64
+    var channel: UInt64
     var number: UInt64
 
     init?(_ record: EntryRecord) {
         guard case .session(let request)? = record.request, request.isFromShard else { return nil }
-        (lane, number) = (request.client, request.number)
+        (channel, number) = (request.client, request.number)
     }
 }
 

@@ -122,8 +122,8 @@ extension Planner {
         // The leader goes last, and only if the group can do without it.
         let good = group.voters.count { $0 != group.leader && isAlive($0) && group.caughtUp.contains($0) }
         guard good >= keeping else { return nil }
-        for heir in [preferred].compactMap({ $0 }) + voters {
-            if let order = order(group, .transfer(to: heir)) { return order }
+        for successor in [preferred].compactMap({ $0 }) + voters {
+            if let order = order(group, .transfer(to: successor)) { return order }
         }
         return nil
     }

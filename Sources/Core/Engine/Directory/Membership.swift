@@ -210,7 +210,7 @@ extension Engine {
         notice("removes its replica", group: replica.group)
         abandonReads(of: replica.group)
         groups.remove(replica)
-        letGo(of: replica)
+        failCallers(of: replica)
         groups.tombstones[replica.group] = Tombstone(
             group: replica.group, term: replica.raft.term, vote: replica.raft.vote, promised: replica.raft.promise)
         disk.batch.retireGroup(replica.group)

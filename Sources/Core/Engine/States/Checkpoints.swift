@@ -66,7 +66,7 @@ extension Engine {
         if isLastCheckpointDue(replica) { return !isHandingOver }
         // Without the kind's code, the state will be rebuilt from events. A checkpoint only makes room.
         let isAbsent = replica.isAbsent
-        // During a renewal, the next shard waits until this one's states are on disk.
+        // During a migration, the next shard waits until this one's states are on disk.
         if !isAbsent,
             replica.checkpoints.hasMissedComparison || replica.migration.awaitsCheckpoint
                 || now - since >= settings.checkpointInterval

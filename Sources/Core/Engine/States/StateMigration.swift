@@ -5,8 +5,8 @@ internal import HoldfastShards
 /// The migration of a replica's stored states to this program's version of the kind's code.
 struct StateMigration {
     fileprivate var pass: Pass?
-    /// The mark of all states on disk, once a pass has ended.
-    fileprivate var mark: UInt32 = 0
+    /// The code id of all states on disk, once a pass has ended.
+    fileprivate var codeID: UInt32 = 0
 
     var isUnderWay: Bool { pass != nil }
     var awaitsCheckpoint: Bool { pass?.isComplete ?? false }
@@ -67,7 +67,7 @@ extension Engine {
     private func mayHaveOtherStates(_ replica: Replica) -> Bool {
         // Runs for every shard at every tick: read properties, do not copy the machine.
         guard let version = replica.shard?.runtime.version else { return false }
-        return (version > 1 || replica.shard!.forms.isMixed) && replica.migration.mark != replica.shard!.stateMark
+        return (version > 1 || replica.shard!.forms.isMixed) && replica.migration.codeID != replica.shard!.codeID
     }
 
     private func isMigrationDue(_ replica: Replica) -> Bool {
@@ -92,7 +92,7 @@ extension Engine {
                 for: Origin(caller: .migration(replica.group)))
         } else if !replica.shard!.hasUnwrittenMigrations {
             replica.migration.pass = nil
-            replica.migration.mark = replica.shard!.stateMark
+            replica.migration.codeID = replica.shard!.codeID
         }
     }
 
@@ -109,10 +109,10 @@ extension Engine {
         // After a failed read, ask again with the next tick.
         guard replica.isShard, case .document(let body) = response, let page = try? StateDigests(encoded: body)
         else { return }
-        let mark = replica.shard!.stateMark
+        let codeID = replica.shard!.codeID
         replica.migration.pass!.after = page.states.last?.entity ?? replica.migration.pass!.after
         replica.migration.pass!.isLast = page.isLast || page.states.isEmpty
-        replica.migration.pass!.waiting = page.states.filter { $0.version != mark }.map(\.entity).reversed()
+        replica.migration.pass!.waiting = page.states.filter { $0.version != codeID }.map(\.entity).reversed()
         advanceMigration(of: replica)
     }
 

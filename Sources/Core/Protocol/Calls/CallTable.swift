@@ -8,14 +8,14 @@ public import HoldfastPrimitives
 /// A value without I/O, clock or timers: it is given requests, answers, losses and time, and returns what to do with
 /// `nextOutput`. Clients, nodes and the simulator use the same one.
 ///
-/// Commands are numbered for each shard separately (`Lane`).
+/// Commands are numbered for each shard separately (`ShardQueue`).
 public struct CallTable: Sendable {
     private var slots: [Slot] = []
     private var free: [Int] = []
     private var outputs: Deque<CallOutput> = []
     private var generator: RandomGenerator
     /// By shard. Commands of kinds that the client does not know yet share one.
-    private var lanes: [GroupID?: Lane] = [:]
+    private var queues: [GroupID?: ShardQueue] = [:]
     /// Makes the ids of calls and attempts unique when a slot is reused.
     private var stamp: UInt32 = 0
     /// The time for the first attempt; later ones get more.
@@ -30,8 +30,8 @@ public struct CallTable: Sendable {
     }
 
     /// The most shards that are remembered while none of their calls is under way.
-    static let lanesMax = 1_024
-    var laneCount: Int { lanes.count }
+    static let queuesMax = 1_024
+    var queueCount: Int { queues.count }
     /// How often `tick` is to be called while calls are under way.
     public static let tickInterval = Span.milliseconds(100)
 
@@ -112,7 +112,7 @@ public struct CallTable: Sendable {
 
     /// Ends every call: the client is closing.
     public mutating func close(now: Instant) {
-        for lane in lanes.keys { lanes[lane]?.waiting = [] }
+        for queue in queues.keys { queues[queue]?.waiting = [] }
         for position in slots.indices where !slots[position].hasEnded {
             finish(position, slots[position].call.expired(), now)
         }
@@ -123,7 +123,7 @@ public struct CallTable: Sendable {
     /// Sends the next attempt, or waits until its shard has room.
     private mutating func go(_ position: Int, _ now: Instant) {
         if !slots[position].call.needsNumber || number(position) { return send(position, now) }
-        lanes[slots[position].call.shard]?.waiting.append(slots[position].id)
+        queues[slots[position].call.shard]?.waiting.append(slots[position].id)
     }
 
     private mutating func send(_ position: Int, _ now: Instant) {
@@ -158,14 +158,14 @@ public struct CallTable: Sendable {
         outputs.append(.finish(slots[position].id, response))
         remove(position)
         guard let numbered else { return }
-        var next = lanes[shard]?.end(numbered)
+        var next = queues[shard]?.end(numbered)
         while let waiting = next {
             // A call that no longer waits has reached its deadline.
             if let position = self.position(of: waiting) {
                 guard number(position) else { return }
                 send(position, now)
             }
-            next = lanes[shard]?.goOn()
+            next = queues[shard]?.goOn()
         }
     }
 
@@ -174,26 +174,26 @@ public struct CallTable: Sendable {
     /// Assigns a command's request id; false if its shard has too many under way.
     private mutating func number(_ position: Int) -> Bool {
         let shard = slots[position].call.shard
-        guard let lane = lanes.index(forKey: shard) else {
-            addLane(to: shard)
+        guard let queue = queues.index(forKey: shard) else {
+            addQueue(to: shard)
             return number(position)
         }
-        guard let request = lanes.values[lane].begin(&generator) else { return false }
+        guard let request = queues.values[queue].begin(&generator) else { return false }
         slots[position].call.identify(as: request)
         return true
     }
 
-    private mutating func addLane(to shard: GroupID?) {
-        if lanes.count >= Self.lanesMax { lanes = lanes.filter { !$0.value.isIdle } }
-        lanes[shard] = Lane(session: Session(client: generator.next(), opened: 0))
+    private mutating func addQueue(to shard: GroupID?) {
+        if queues.count >= Self.queuesMax { queues = queues.filter { !$0.value.isIdle } }
+        queues[shard] = ShardQueue(session: Session(client: generator.next(), opened: 0))
     }
 
     /// The shard does not know a session: commands that have not taken effect continue in a new one. Everything else in
     /// it ends by itself.
     private mutating func renew(_ shard: GroupID?, _ old: SessionRequest, at place: Int64) {
-        if lanes[shard] == nil { addLane(to: shard) }
+        if queues[shard] == nil { addQueue(to: shard) }
         // Otherwise an earlier call has renewed it already.
-        if lanes[shard]?.session.client == old.client { lanes[shard]?.renew(at: place, &generator) }
+        if queues[shard]?.session.client == old.client { queues[shard]?.renew(at: place, &generator) }
     }
 
     // MARK: Slots

@@ -48,7 +48,7 @@ struct Session: Sendable {
 /// A client's commands for one shard: the session that numbers them, and the calls that wait for room.
 ///
 /// Each shard has its own, so that one that does not answer does not delay the others.
-struct Lane: Sendable {
+struct ShardQueue: Sendable {
     private(set) var session: Session
     var waiting: Deque<CallID> = []
 

@@ -48,7 +48,7 @@ extension ShardMachine {
             captured.append(
                 CheckpointUnderWay.Captured(
                     position: position, content: content, unapplied: entities.slots[position].unapplied.count))
-            if content != nil, runtime.isAbsent || hasRebuilds { letGo(position) }
+            if content != nil, runtime.isAbsent || hasRebuilds { dropState(position) }
         }
         dirtyEntries = 0
         dirtyBytes = 0

@@ -167,7 +167,7 @@ extension ShardMachine {
 
     /// Whether another version of the code has made the stored state.
     private func isOfOthers(_ stored: StoredState) -> Bool {
-        !stored.state.isEmpty && stored.version.map { $0 != stateMark } ?? false
+        !stored.state.isEmpty && stored.version.map { $0 != codeID } ?? false
     }
 
     /// Stores it in the next checkpoint, so that it is not rebuilt at each load.
@@ -228,7 +228,7 @@ extension ShardMachine {
     {
         let entity = request.entity
         let origin = graveyard.origin(of: entity)
-        var first = StoredState(revision: origin, state: [], version: stateMark)
+        var first = StoredState(revision: origin, state: [], version: codeID)
         if isFatal { first.state = (try? runtime.initial.encoded()) ?? StoredState.lost }
         // Erased data may still be there until the next checkpoint.
         let isGone =
@@ -248,7 +248,7 @@ extension ShardMachine {
         var slot = firstSlot(of: entity, base)
         if request.isRebuild, stored.state.isEmpty, let begun = partlyRebuilt[entity] {
             slot = begun
-            if isFatal { slot.halt(version: stateMark, reason: Self.fatal) }
+            if isFatal { slot.halt(version: codeID, reason: Self.fatal) }
         }
         slot.isUnversioned = stored.version == nil && !stored.state.isEmpty && !runtime.isSteady
         guard let unapplied = stored.unapplied else { return slot }
@@ -349,7 +349,7 @@ extension ShardMachine {
 
     /// The new checkpoint has the entity's state: from here on events are kept unapplied until it is written and the
     /// entity can be read again.
-    mutating func letGo(_ position: Int) {
+    mutating func dropState(_ position: Int) {
         let slot = entities.slots[position]
         guard runtime.isAbsent || rebuildsWanted.contains(slot.id), slot.proposals == 0, !slot.isErased, !slot.isPinned
         else { return }
@@ -358,7 +358,7 @@ extension ShardMachine {
         entities.slots[position].unappliedReason = nil
     }
 
-    /// Whether `letGo` has dropped a state that the journal does not have yet.
+    /// Whether `dropState` has dropped a state that the journal does not have yet.
     func isOnItsWayToJournal(_ position: Int) -> Bool {
         let place = entities.slots[position].checkpointPosition
         guard place >= 0, case .notLoaded = entities.slots[position].base else { return false }

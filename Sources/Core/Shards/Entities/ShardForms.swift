@@ -43,16 +43,16 @@ package struct ShardForms: Codable, Hashable, Sendable {
         return newest
     }
 
-    /// Whether this program's code made a state with that mark.
-    package func isOwn(_ mark: UInt32, _ runtime: KindRuntime) -> Bool {
-        guard let own = runtime.form else { return mark == runtime.version }
-        return mark == own.id || (mark == own.version && firstID(of: mark) ?? own.id == own.id)
+    /// Whether this program's code made a state with that code id.
+    package func isOwn(_ codeID: UInt32, _ runtime: KindRuntime) -> Bool {
+        guard let own = runtime.form else { return codeID == runtime.version }
+        return codeID == own.id || (codeID == own.version && firstID(of: codeID) ?? own.id == own.id)
     }
 
-    /// The version of the code that made a state with that mark.
-    package func version(of mark: UInt32) -> UInt32 { (served + run).first { $0.id == mark }?.version ?? mark }
+    /// The version of the code that made a state with that code id.
+    package func version(of codeID: UInt32) -> UInt32 { (served + run).first { $0.id == codeID }?.version ?? codeID }
 
-    fileprivate mutating func mark(of runtime: KindRuntime) -> UInt32 {
+    fileprivate mutating func codeID(of runtime: KindRuntime) -> UInt32 {
         guard let own = runtime.form, newest != nil, firstID(of: own.version) != own.id else { return runtime.version }
         if !run.contains(where: { $0.id == own.id }) { run.append(Served(version: own.version, id: own.id)) }
         return own.id
@@ -76,7 +76,7 @@ extension ShardMachine {
     /// Call it after a change of `runtime`, `version` or `forms`.
     mutating func compareCode() {
         runsServingCode = version == runtime.version && forms.other(than: runtime) == nil
-        stateMark = forms.mark(of: runtime)
+        codeID = forms.codeID(of: runtime)
         if let own = runtime.form, forms.hasRival(of: own) { forms.isMixed = true }
     }
 }

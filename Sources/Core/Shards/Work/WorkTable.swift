@@ -129,7 +129,7 @@ struct TimerKey: Hashable, Comparable, Sendable {
     }
 }
 
-/// Messages of a shard whose numbers are acknowledged together. Messages to one kind are spread over a few lanes by
+/// Messages of a shard whose numbers are acknowledged together. Messages to one kind are spread over a few channels by
 /// entity id, so that a receiver that does not answer delays few others.
 struct MessageChannel: Hashable, Sendable {
     var kind: String
@@ -145,7 +145,7 @@ struct MessageChannel: Hashable, Sendable {
         slot = Int(id.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0) } % UInt64(Self.slots))
     }
 
-    /// The client id that the receiving shard uses for the lane.
+    /// The client id that the receiving shard uses for the channel.
     func client(of shard: ShardID) -> UInt64 {
         var name = "\(shard) \(kind) \(slot)"
         return name.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0x6C61_6E65) }
@@ -153,7 +153,7 @@ struct MessageChannel: Hashable, Sendable {
 }
 
 extension SessionRequest {
-    /// The `opened` of a lane's session. Shards never forget these sessions, and clients cannot use it.
+    /// The `opened` of a channel's session. Shards never forget these sessions, and clients cannot use it.
     package static let channelEpoch = Int64.min + 1
     package var isFromShard: Bool { opened == Self.channelEpoch }
 }
@@ -186,7 +186,7 @@ struct WorkTable: Sendable {
         var waiting = SortedMap<TimedItem, Void>()
         var parked = 0
         /// Open messages by the slot of their `MessageChannel`, in the order of their numbers.
-        var lanes = [Deque<UInt64>](repeating: [], count: MessageChannel.slots)
+        var channels = [Deque<UInt64>](repeating: [], count: MessageChannel.slots)
 
         var count: Int { waiting.count + parked }
     }
@@ -295,9 +295,9 @@ struct WorkTable: Sendable {
             oldest: queues.compactMap { $0.waiting.first?.key.time }.min().map { WallTime(milliseconds: $0) })
     }
 
-    /// Every message of the lane below this number is completed, so the receiver may forget its answers.
+    /// Every message of the channel below this number is completed, so the receiver may forget its answers.
     func acknowledgedBelow(_ channel: MessageChannel, for number: UInt64) -> UInt64 {
-        self[WorkQueue(type: .message, target: channel.kind)]?.lanes[channel.slot].first ?? number
+        self[WorkQueue(type: .message, target: channel.kind)]?.channels[channel.slot].first ?? number
     }
 
     // MARK: Following the log
@@ -390,26 +390,26 @@ struct WorkTable: Sendable {
     }
 
     private mutating func insert(_ item: WorkItem) {
-        let queue = mark(item, isOpen: true)
+        let queue = account(for: item, isOpen: true)
         byEntity[entityKey(of: item)] = ()
         switch item.order {
-        case .tell(let message): queues[queue].lanes[MessageChannel(of: message).slot].append(item.id)
+        case .tell(let message): queues[queue].channels[MessageChannel(of: message).slot].append(item.id)
         case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = item.id
         default: break
         }
     }
 
     private mutating func remove(_ item: WorkItem) {
-        let queue = mark(item, isOpen: false)
+        let queue = account(for: item, isOpen: false)
         byEntity[entityKey(of: item)] = nil
         switch item.order {
         case .tell(let message):
             let slot = MessageChannel(of: message).slot
             // It is nearly always the first.
-            if queues[queue].lanes[slot].first == item.id {
-                queues[queue].lanes[slot].removeFirst()
-            } else if let place = queues[queue].lanes[slot].firstIndex(of: item.id) {
-                queues[queue].lanes[slot].remove(at: place)
+            if queues[queue].channels[slot].first == item.id {
+                queues[queue].channels[slot].removeFirst()
+            } else if let place = queues[queue].channels[slot].firstIndex(of: item.id) {
+                queues[queue].channels[slot].remove(at: place)
             }
         case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = nil
         default: break
@@ -418,14 +418,14 @@ struct WorkTable: Sendable {
 
     /// Replaces an item by one that is due at another time, parked or retried.
     private mutating func set(_ item: WorkItem) {
-        if let old = self[item.id] { mark(old, isOpen: false) }
-        mark(item, isOpen: true)
+        if let old = self[item.id] { account(for: old, isOpen: false) }
+        account(for: item, isOpen: true)
     }
 
     /// Adds an item to its table and its queue, or removes it from them.
     /// - Returns: the queue's position.
     @discardableResult
-    private mutating func mark(_ item: WorkItem, isOpen: Bool) -> Int {
+    private mutating func account(for item: WorkItem, isOpen: Bool) -> Int {
         if item.id < storedBelow { outdated.insert(item.id) }
         let (queue, value) = (item.order.queue, isOpen ? item : nil)
         if queue.type == .timer, item.parked == nil { timers[item.id] = value } else { outbox[item.id] = value }

@@ -68,7 +68,7 @@ extension ClusterOperator {
         let questions = try await questions(about: kind)
         let (shard, receipt) = try await questions.erase(entity)
         await audit("erase", "entry \(receipt.index) of \(shard)")
-        let progress = try await questions.standing(of: receipt, in: shard, patience: patience)
+        let progress = try await questions.progress(of: receipt, in: shard, patience: patience)
         return ErasureDocument(
             receipt: .init(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision),
             clean: progress.clean.sorted(), pending: progress.pending.sorted { $0.node < $1.node })

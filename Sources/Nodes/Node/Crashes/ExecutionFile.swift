@@ -28,7 +28,7 @@ final class ExecutionFile: ExecutionRecorder {
     private let page: UnsafeMutableRawPointer
     private let file: Int32
 
-    /// Opens the folder's mark, and reads it.
+    /// Opens the folder's execution file, and reads it.
     /// - Returns: nil if it cannot be created. The node starts without it.
     static func take(from folder: String) -> (mark: ExecutionFile, found: LastExecution?)? {
         // A store into the page may be refused.
@@ -64,7 +64,7 @@ final class ExecutionFile: ExecutionRecorder {
         close(file)
     }
 
-    /// For the watchdog. Valid as long as the mark.
+    /// For the watchdog. Valid as long as the execution file.
     var address: UnsafeRawPointer { UnsafeRawPointer(page) }
 
     private static let first = 16

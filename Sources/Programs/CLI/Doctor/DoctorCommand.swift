@@ -257,7 +257,7 @@ struct CertificateChecks {
     private var finding: Finding {
         let (file, end) = (term.file, Self.day(term.end))
         let advice = "Replace it (`holdfast certificates`, or your own CA); nodes reload it without a restart."
-        return switch term.standing(at: now) {
+        return switch term.validity(at: now) {
         case .valid: .ok(.certificates, "\(file) is valid until \(end)")
         case .endsSoon:
             .problem(.certificates, "\(file) is valid until \(end) only; then connections with it are refused", advice)

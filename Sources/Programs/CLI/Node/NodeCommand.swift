@@ -54,13 +54,13 @@ struct NodeCommand: AsyncParsableCommand {
                 metadata: ["variable": "\(unknown.variable)", "nearest": "\(unknown.nearest)"])
         }
         let configuration = try settings.configuration(logger: logger)
-        let entrance = try settings.gatewayConfiguration(beside: configuration).map {
+        let httpPort = try settings.gatewayConfiguration(beside: configuration).map {
             (configuration) throws(NodeError) in try GatewayPort(configuration)
         }
         try await checkShards(settings)
         let heals = settings.heal ?? false
         try await NodeRun(
-            configuration: configuration, entrance: entrance, kinds: program.kinds, shards: settings.shards,
+            configuration: configuration, httpPort: httpPort, kinds: program.kinds, shards: settings.shards,
             isJSON: output.json,
             services: { try await program.allServices(of: $0) + (heals ? [Healing(node: $0, logger: logger)] : []) }
         ).run()

@@ -14,7 +14,7 @@ import UnixSignals
 struct NodeRun: Sendable {
     let configuration: NodeConfiguration
     /// The gateway's port; nil for no HTTP.
-    let entrance: GatewayPort?
+    let httpPort: GatewayPort?
     let kinds: [any Entity.Type]
     /// The number of shards of each kind; nil for the cluster's, or the default.
     let shards: Int?
@@ -34,7 +34,7 @@ struct NodeRun: Sendable {
         // Set first, so that signals also end a node that is still looking for its seeds. SIGHUP keeps its default
         // meaning, to end the process, if there is nothing to reload.
         let trapped: [UnixSignal] =
-            configuration.tls == nil && entrance?.configuration.tokensFile == nil
+            configuration.tls == nil && httpPort?.configuration.tokensFile == nil
             ? [.sigterm, .sigint] : [.sigterm, .sigint, .sighup]
         let signals = await UnixSignalsSequence(trapping: trapped)
         let reload = ReloadSignal()
@@ -90,10 +90,10 @@ struct NodeRun: Sendable {
         }
         reload.onReceive { node.reloadCertificates() }
         let telemetry = Self.bootstrapTelemetry()
-        let gateway = entrance.map { entrance in
-            var entrance = entrance
-            entrance.configuration.telemetry = telemetry
-            return Gateway(node: node, entrance: entrance)
+        let gateway = httpPort.map { httpPort in
+            var httpPort = httpPort
+            httpPort.configuration.telemetry = telemetry
+            return Gateway(node: node, httpPort: httpPort)
         }
         if let gateway { reload.onReceive { gateway.reloadTokens() } }
         if gateway == nil, !Program.current.routes.isEmpty {

@@ -37,7 +37,7 @@ final class SimulatedHost {
     var nextWriteFails = false
     /// The request that crashes the process at the end of this turn.
     var fatalExecution: LastExecution?
-    /// What the folder's mark tells the next process.
+    /// What the folder's execution file tells the next process.
     var lastExecution: LastExecution?
     /// The requests that processes of this machine have refused.
     var refused: Set<UInt64> = []
