@@ -52,20 +52,20 @@ public struct Mutation: Sendable {
             "commit-old-term", .commitOldTermByCount, 8,
             "an earlier term's entry commits only through one of the leader's own"),
         Mutation(
-            "read-without-round", .readWithoutRound, 2_292, "a read waits until a quorum confirms the leader",
+            "read-without-round", .readWithoutRound, 4_285, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 4_017, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 1_599, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 1200,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
         Mutation("vote-twice", .voteTwice, 1_972, "one vote a term", faults: [.crash, .delay]),
-        Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
-        Mutation("keep-divergent-tail", .keepDivergentTail, 3, "what contradicts the leader's log is cut off"),
+        Mutation("vote-for-shorter-log", .voteForShorterLog, 11, "no vote for a log that is less up to date"),
+        Mutation("keep-divergent-tail", .keepDivergentTail, 48, "what contradicts the leader's log is cut off"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are taken only after one that is the leader's"),
-        Mutation("change-two-members", .changeTwoMembers, 42, "one member at a time"),
+        Mutation("change-two-members", .changeTwoMembers, 108, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
@@ -74,7 +74,7 @@ public struct Mutation: Sendable {
             "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only what it has as its leader has it"),
         Mutation("count-other-terms", .countOtherTerms, 170, "only answers of the leader's own term count"),
         Mutation(
-            "follow-older-term", .followOlderTerm, 237, "nobody follows a leader of an older term",
+            "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
             "keep-leading-in-new-term", .keepLeadingInNewTerm, 9, "a leader that hears of a newer term steps down"),
@@ -82,7 +82,7 @@ public struct Mutation: Sendable {
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 32, "a checkpoint holds the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint holds the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint holds the request keys and their replies"),
         Mutation(
@@ -92,7 +92,7 @@ public struct Mutation: Sendable {
         Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
         Mutation("keep-lost-proposals", .keepLostProposals, 95, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("take-any-place", .takeAnyPlace, 3, "a session begins only at a place that its shard has given"),
+        Mutation("take-any-place", .takeAnyPlace, 21, "a session begins only at a place that its shard has given"),
         Mutation(
             "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 14, "a checkpoint that is taken in brings its request ids"),
     ]
@@ -104,15 +104,15 @@ public struct Mutation: Sendable {
         Mutation(
             "answer-by-index", .answerByIndexAlone, 75, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 6_481,
+            "reuse-forward-numbers", .reuseForwardNumbers, 11_479,
             "the number of a passed-on request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
         Mutation(
-            "compare-start-counts", .compareStartCounts, 213,
+            "compare-start-counts", .compareStartCounts, 492,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
-            "forget-peers", .forgetPeers, 492, "a node that restarts still knows which processes it has met",
+            "forget-peers", .forgetPeers, 5_395, "a node that restarts still knows which processes it has met",
             faults: [.oldImage, .oldImage]),
         Mutation(
             "follow-old-directory", .followOldDirectory, 81, "a node acts on no older directory than it had",
@@ -142,7 +142,7 @@ public struct Mutation: Sendable {
             "nothing is said not to have happened while another node has a copy of it", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
-        Mutation("drop-truncation", .dropTruncation, 3, "a cut log is cut on disk as well"),
+        Mutation("drop-truncation", .dropTruncation, 48, "a cut log is cut on disk as well"),
     ]
 
     private static let zones: [Mutation] = [
@@ -156,7 +156,7 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 73, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 5, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
@@ -182,27 +182,27 @@ public struct Mutation: Sendable {
             "ignore-suspects", .ignoreSuspects, 6, "what a process may have crashed of is tried before it is executed",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 8, "a copy that somebody killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 40, "a copy that somebody killed proves nothing",
             faults: [.poison]),
     ]
 
     private static let work: [Mutation] = [
         Mutation(
-            "forget-work", .forgetWork, 4, "a checkpoint holds messages, timers and effects that are not done",
+            "forget-work", .forgetWork, 22, "a checkpoint holds messages, timers and effects that are not done",
             faults: [.crashAll],
             load: .purses),
         Mutation(
             "forget-lanes", .forgetLanes, 330, "a checkpoint holds what was taken of other shards", faults: [.crashAll],
             load: .purses),
-        Mutation("send-unnumbered", .sendUnnumbered, 3, "a message has one number in all attempts", load: .purses),
+        Mutation("send-unnumbered", .sendUnnumbered, 2, "a message has one number in all attempts", load: .purses),
         Mutation(
             "follow-up-apart", .followUpApart, 1, "what follows on an answer completes the message in the same entry",
             load: .purses),
         Mutation(
-            "acknowledge-early", .acknowledgeEarly, 27,
+            "acknowledge-early", .acknowledgeEarly, 38,
             "a receiver forgets what it said only once its sender has completed it", load: .purses),
         Mutation(
-            "send-all-at-once", .sendAllAtOnce, 5, "messages of one entity to another arrive in order",
+            "send-all-at-once", .sendAllAtOnce, 69, "messages of one entity to another arrive in order",
             load: .purses),
         Mutation(
             "use-foreign-state", .useForeignState, 11, "a state that other code has made is not used", load: .purses),
@@ -225,10 +225,10 @@ public struct Mutation: Sendable {
             "keep-torn-batch", .keepTornBatch, 2_994, "a batch is there as a whole or not at all",
             faults: [.crashAll, .slowDisk]),
         Mutation(
-            "go-on-after-write-error", .goOnAfterWriteError, 82, "after an error of write or flush the process ends",
+            "go-on-after-write-error", .goOnAfterWriteError, 113, "after an error of write or flush the process ends",
             faults: [.writeError, .crashAll]),
         Mutation("skip-checksums", .skipChecksums, 57, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 213, "an old copy of a journal is turned away", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is turned away", faults: [.oldImage]),
     ]
 }
