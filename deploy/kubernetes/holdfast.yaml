@@ -100,6 +100,8 @@ spec:
             - --seed=holdfast-2.holdfast.$(NAMESPACE).svc:7400
             - --found
             - --heal
+            # Raise it with the memory request. The default follows a limit, or else the whole machine.
+            - --entity-memory-bytes=67108864
           ports:
             - {name: cluster, containerPort: 7400}
             - {name: http, containerPort: 7480}
