@@ -80,7 +80,7 @@ def rebuild(run):
     def rebuilding():
         """Until all new states are on disk; a slow rebuild counts those that it has stored in its time."""
         began, rates, left = time.monotonic(), [], count
-        while left and time.monotonic() - began < 10 * run.seconds:
+        while left and time.monotonic() - began < 25 * run.seconds:
             rates.append(node.load(256, 1, send=DEPOSIT).rate)
             left = node.query("SELECT count(*) FROM entities WHERE version = 1 AND entity LIKE 'bench-%'")[0][0]
         beside.append(mean(rates))
@@ -181,6 +181,10 @@ def timers(run):
     count = run.size(1_000_000)
     with Holdfast(run, 1, 128, "holdfast-examples") as full, Holdfast(run, 1, 128, "holdfast-examples") as empty:
         full.touch(count, order(86_400_000), 1024)
+        # A stop writes the checkpoints of the new timers, which would otherwise fall into some of the rounds.
+        for node in (full, empty):
+            node.stop()
+            node.start_node()
         compare(run, {f"{count:,} pending timers": full, "none": empty}, send=DEPOSIT)
 
 

@@ -96,8 +96,8 @@ class Run:
         model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
         text = (
             f"`tools/measure {self.name} --rounds {len(self.rounds)} --seconds {self.seconds}` took "
-            f"{time.monotonic() - self.began:.0f} s on {datetime.date.today()}, with Holdfast "
-            f"{output_of(self.programs / 'holdfast', '--version').strip()}.\n"
+            f"{time.monotonic() - self.began:.0f} s on {datetime.date.today()}, at commit "
+            f"{output_of('git', '-C', pathlib.Path(__file__).parent, 'rev-parse', '--short', 'HEAD').strip()}.\n"
             f"{os.cpu_count()} × {model[1] if model else platform.machine()}, "
             f"{os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') / 2**30:.0f} GiB, Linux {platform.release()}, "
             f"{output_of('findmnt', '-no', 'FSTYPE', '-T', self.folder).strip()}.\n\n{FIGURES}{''.join(self.rows)}")
