@@ -14,7 +14,7 @@ FROM debian:bookworm-slim
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates sqlite3 && rm -rf /var/lib/apt/lists/* && \
     install -d -o 7400 -g 0 -m 0770 /data
 COPY --from=release /usr /usr/local
-# glibc caches 7 freed blocks of each size per thread, but a node frees hundreds at once. This saves a tenth of its processor time.
+# glibc caches 7 freed blocks of each size per thread, but a node frees hundreds at once.
 ENV GLIBC_TUNABLES=glibc.malloc.tcache_count=2000
 USER 7400:7400
 VOLUME /data
