@@ -29,7 +29,6 @@ public struct ClusterOverview: Encodable, Sendable {
         public var count: Int
         /// When the first of them was due, in ISO 8601.
         public var since: String
-
     }
 
     /// One member.

@@ -12,7 +12,7 @@ internal import Synchronization
 /// Checks on a thread of its own whether the node's loop makes progress, and ends the process if an application's code
 /// blocks it.
 ///
-/// A process stuck in a query owns its shards and answers nobody. After its end, others take over, and its execution file names
+/// A process stuck in a query owns its shards and answers nobody. After its end, others take over, and `ExecutionFile` names
 /// the query. The watchdog counts the loop thread's processor time within one execution, because a paused process or an
 /// overloaded machine uses none. Code that waits without using the processor gets more time, counted only while this
 /// thread itself runs on time.
@@ -108,7 +108,7 @@ final class Watchdog: Sendable {
     }
 }
 
-/// The address of a execution file, which it keeps alive. The watchdog reads the page's first bytes atomically.
+/// The address of an execution file, which it keeps alive. The watchdog reads the page's first bytes atomically.
 struct ExecutionFileAddress: @unchecked Sendable {
     private let recorder: ExecutionFile
     init(_ recorder: ExecutionFile) { self.recorder = recorder }

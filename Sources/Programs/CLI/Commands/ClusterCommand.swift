@@ -182,7 +182,9 @@ struct ClusterRemove: AsyncParsableCommand {
                 return map?.members.first { $0.id == target.id }?.status == .removed
             }
             guard isRemoved else {
-                let advice = obstacle ?? "`holdfast cluster members` shows its progress."
+                let latest = try? await cluster.status(timeout: .seconds(2))
+                let advice =
+                    Self.obstacle(to: target.id, latest ?? status) ?? "`holdfast cluster members` shows its progress."
                 throw CommandFailure(
                     .unavailable, "timed-out",
                     "node \(target.id) is still being emptied. The removal continues; \(advice)")
