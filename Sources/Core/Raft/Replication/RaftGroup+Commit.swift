@@ -112,9 +112,7 @@ extension RaftGroup {
             for slot in peers.indices { unneeded = min(unneeded, peers[slot].match) }
         }
         let base = log.base.index
-        // A follower needs them only if it is elected. Few entries are still in the processor's cache when it frees them.
-        let bytesMax = role == .leader ? settings.windowBytesMax : min(settings.windowBytesMax, 32 << 10)
-        log.trim(through: limit, unneeded: unneeded, bytesMax: bytesMax)
+        log.trim(through: limit, unneeded: unneeded, bytesMax: settings.windowBytesMax)
         if keepingNothing { log.release() }
         if log.base.index > base { configurations.trim(through: log.base.index) }
     }
