@@ -16,6 +16,17 @@ import Testing
         return try #require(folder.bytes())
     }
 
+    @Test(arguments: [3, 7] as [UInt64])
+    func `a trim or truncation does not take over the damaged term of the entry at its edge`(index: UInt64) throws {
+        let folder = Folder()
+        try journal(folder)
+        let (file, _) = try JournalFile.opened(folder)
+        try folder.sql("UPDATE journal SET term = 2 WHERE log_index = \(index)")
+        let next = LogIndex(index + 1)
+        let change = batch { index == 3 ? $0.trim(group1, before: next) : $0.truncate(GroupID(2), from: next) }
+        #expect(journalError { try file.write(change) }?.code == .corrupt)
+    }
+
     private func journal(_ folder: Folder) throws { try folder.put(Self.sound.get()) }
 
     /// Writes a closed journal: 40 entries of two groups, inside and outside of segments, and a checkpoint with rows of

@@ -124,7 +124,7 @@ extension JournalFile {
             for position in segment.positions[kept...] { try deleteRow(position, of: replica) }
             try rewrite(segment, keeping: 0..<kept)
         }
-        group.last = try point(at: from.previous, in: group)
+        group.last = try verifiedPoint(at: from.previous, in: group)
     }
 
     /// Shortens a segment's row to a part of its entries.
@@ -159,6 +159,18 @@ extension JournalFile {
             throw .corrupt(path, "entry \(index) of \(group.name) is missing")
         }
         return LogPoint(entry)
+    }
+
+    /// The same for a point that the group keeps. A damaged term would get a valid checksum in the group's row, and
+    /// stop the healthy followers that it is sent to.
+    private func verifiedPoint(at index: LogIndex, in group: StoredGroup) throws(JournalError) -> LogPoint {
+        if index != group.base.index, index >= group.first, let replica = group.replica,
+            let entry = try log.entry(replica, index),
+            !entry.follows(try point(at: index.previous, in: group).checksum)
+        {
+            throw .corrupt(path, "entry \(index) of \(group.name) does not match its checksum")
+        }
+        return try point(at: index, in: group)
     }
 
     /// Lists the rows since the last flush in `segments`: one row per replica. That is much cheaper than an SQL index,
@@ -238,7 +250,7 @@ extension JournalFile {
             before <= group.base.index.next,
             "group \(group.group): trimmed before \(before), the newest checkpoint is \(group.base.index)")
         guard before > group.first, let replica = group.replica else { return }
-        group.beforeFirst = try point(at: before.previous, in: group)
+        group.beforeFirst = try verifiedPoint(at: before.previous, in: group)
         group.first = before
         touch(group)
         try discard(replica, before: before)

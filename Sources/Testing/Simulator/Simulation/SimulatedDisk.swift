@@ -342,7 +342,10 @@ struct SimulatedDisk {
             return "group \(id) is trimmed before \(before), beyond its checkpoint at \(group.base.index)"
         }
         guard before > group.before.index.next, let last = group.entry(before.previous) else { return nil }
-        groups[id]!.entries.removeFirst(before - group.before.index - 1)
+        let count = before - group.before.index - 1
+        // A journal takes no term from a damaged entry. Here the entry stays until a read or `verify` ends the node.
+        guard group.isSound(count - 1..<count) else { return nil }
+        groups[id]!.entries.removeFirst(count)
         groups[id]!.before = Position(last)
         return nil
     }
