@@ -110,6 +110,11 @@ extension Simulation {
         for peer in host.peers {
             guard let number = hostOfNode[peer] else { continue }
             let other = hosts[number]
+            // Members close their connections to a removed node, which ends at its next handshake. Here it may disturb
+            // them for as long as the faults last.
+            if !isChaos, host.isRunning, watch.isRemoved(host.node), refusal(of: host, by: other) == .removed {
+                return stopped(host, "node \(peer) says that it was removed")
+            }
             guard other.isRunning, !other.isPaused, !network.isUp(host.number, number),
                 !network.isCut(host.number, number), !network.isCut(number, host.number),
                 !cannotDetect(host, other), !cannotDetect(other, host)
