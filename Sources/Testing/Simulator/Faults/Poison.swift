@@ -19,6 +19,8 @@ struct Poison {
     var deaths = 0
     /// How many faults occurred before the first crash.
     var faultsBefore = 0
+    /// The machines that were not connected to the first process that crashed, and so did not see its end.
+    var unaware: [Int] = []
 
     /// The callers' tokens begin lower, the operator's higher.
     static let tokens: UInt64 = 0xF000
@@ -124,10 +126,16 @@ extension Simulation {
             if chance(1, of: 2) { poisons[number].knowsOfLoss = true }
             poisons[number].attempt += 1
             schedulePoison(number, after: span(1, 40))
-            if poisons[number].deaths == 1 { poisons[number].faultsBefore = faultCount }
+            if poisons[number].deaths == 1 {
+                poisons[number].faultsBefore = faultCount
+                poisons[number].unaware = hosts.indices.filter {
+                    $0 != host.number && !network.isUp($0, host.number) && !network.isUp(host.number, $0)
+                }
+            }
             // Nodes tell each other by messages what crashed a process. With faults in between, the messages may be
-            // lost, and a second process may crash. (A known gap; docs/internals/testing.md.)
-            guard poisons[number].deaths == 1 || poisons[number].faultsBefore < faultCount else {
+            // lost, and a second process may crash. So may an unaware one. (Known gaps; docs/internals/testing.md.)
+            let isKnownGap = poisons[number].faultsBefore < faultCount || poisons[number].unaware.contains(host.number)
+            guard poisons[number].deaths == 1 || isKnownGap else {
                 return fail(
                     "a second process crashed of the same \(poisons[number].isCommand ? "command" : "query"), node \(host.node!)"
                 )
