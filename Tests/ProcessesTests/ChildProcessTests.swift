@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastProcesses
+import Synchronization
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct ChildProcessTests {
@@ -29,6 +30,22 @@ import Testing
             }
             #expect(open.starts(with: [0, 1, 2]), "\(child.output)")
             for file in files where file >= 0 { #expect(!open.contains(file), "\(child.output)") }
+        }
+
+        @Test func `a child has no file that another thread opens while it is started`() async throws {
+            let isDone = Atomic(false)
+            defer { isDone.store(true, ordering: .relaxed) }
+            Thread.detachNewThread {
+                while !isDone.load(ordering: .relaxed) {
+                    let file = open("/dev/zero", O_RDONLY)
+                    usleep(20)
+                    close(file)
+                }
+            }
+            for _ in 0..<100 {
+                let status = try await runShell("! ls -l /proc/$$/fd 2>&1 | grep -q /dev/zero", input: [])
+                try #require(status == .code(0))
+            }
         }
     #endif
 }

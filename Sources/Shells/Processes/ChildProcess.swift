@@ -224,7 +224,6 @@ enum Spawn {
     private static func start(
         _ arguments: [String], adding variables: [String: String] = [:], input: Int32?, output: Int32?, errors: Int32?
     ) throws(ChildError) -> pid_t {
-        closeOthersAtExec()
         #if canImport(Darwin)
             var actions: posix_spawn_file_actions_t?
             var attributes: posix_spawnattr_t?
@@ -245,6 +244,12 @@ enum Spawn {
                 posix_spawn_file_actions_addopen(&actions, Int32(number), "/dev/null", mode, 0)
             }
         }
+        #if canImport(Darwin)
+            let closingFlag = POSIX_SPAWN_CLOEXEC_DEFAULT
+        #else
+            let closingFlag: Int32 = 0
+            closeOtherFiles(by: &actions)
+        #endif
         // Signals that this process ignores or blocks, such as SIGPIPE, must work normally in the child.
         var signals = sigset_t()
         sigemptyset(&signals)
@@ -252,7 +257,7 @@ enum Spawn {
         for signal in [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE, SIGCHLD] { sigaddset(&signals, signal) }
         posix_spawnattr_setsigdefault(&attributes, &signals)
         posix_spawnattr_setpgroup(&attributes, 0)
-        let flags = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP
+        let flags = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP | closingFlag
         posix_spawnattr_setflags(&attributes, Int16(flags))
 
         let argumentPointers = arguments.map { strdup($0) } + [nil]
@@ -274,14 +279,20 @@ enum Spawn {
 
     private static let busyAttempts = 100
 
-    /// A child with a copy of a socket or pipe would keep it open after it is closed here.
-    private static func closeOthersAtExec() {
-        #if os(Linux)
-            let open =
-                (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap { Int32($0) }) ?? []
-        #else
-            let open = Array(3..<Int32(1_024))
-        #endif
-        for file in open where file > 2 && fcntl(file, F_GETFD) >= 0 { _ = fcntl(file, F_SETFD, FD_CLOEXEC) }
-    }
+    #if !canImport(Darwin)
+        /// An inherited file keeps a port in use, a pipe from ending, or a new program from being run. The child closes
+        /// them itself, as other threads may open more until it starts.
+        private static func closeOtherFiles(by actions: inout posix_spawn_file_actions_t) {
+            typealias CloseFrom = @convention(c) (UnsafeMutableRawPointer, Int32) -> Int32
+            if let symbol = dlsym(nil, "posix_spawn_file_actions_addclosefrom_np") {
+                _ = unsafeBitCast(symbol, to: CloseFrom.self)(&actions, STDERR_FILENO + 1)
+                return
+            }
+            // Before glibc 2.34, only the files that are open now can be closed.
+            let open = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
+            for file in open.compactMap({ Int32($0) }) where file > STDERR_FILENO {
+                posix_spawn_file_actions_addclose(&actions, file)
+            }
+        }
+    #endif
 }
