@@ -56,8 +56,8 @@ import Testing
         (cluster.frames, cluster.batches) = ([], 0)
         try cluster.pass(.seconds(10))
         let aboutGroups = cluster.frames.joined().count {
-            switch $0 {
-            case .pulse, .clock, .zone, .kinds, .reportDigest: false
+            switch ($0, $0.controlMessage) {
+            case (.pulse, _), (.clock, _), (.kinds, _), (_, .zone), (_, .reportDigest): false
             default: true
             }
         }
@@ -107,8 +107,21 @@ import Testing
         cluster.loses = { _, _ in false }
         try cluster.pass(.milliseconds(2_200))
         #expect(try isStatusCurrent(cluster))
-        let hasDigests = cluster.frames.joined().contains { if case .reportDigest = $0 { true } else { false } }
+        let hasDigests = cluster.frames.joined().contains {
+            if case .reportDigest = $0.controlMessage { true } else { false }
+        }
         #expect(hasDigests == (version > 2))
+    }
+
+    @Test func `a control message that only a newer program knows is ignored, and the frame is read on`() throws {
+        let engine = try cluster(shards: 1).engines[0]
+        let peer = engine.peers.order[0]
+        var writer = ByteWriter()
+        writer.write(PeerMessage.control(Array(#"{"later":{"count":1}}"#.utf8)))
+        writer.write(PeerMessage.pulse(isImpaired: true))
+        #expect(engine.isFit(peer))
+        try engine.received(writer.bytes, from: peer)
+        #expect(!engine.isFit(peer))
     }
 
     @Test func `owners at rest hand over to newer code as soon as a node with it is fit`() throws {

@@ -134,7 +134,7 @@ extension FuzzTarget {
                 GroupID(4),
                 CheckpointPiece(index: LogIndex(6), term: Term(2), digest: 1, total: 10, offset: 2, bytes: [1, 2, 3])),
             .checkpointProgress(GroupID(4), index: LogIndex(6), bytes: 5),
-            .checkpointHeld(GroupID(4), index: LogIndex(6)),
+            .checkpointHeld(GroupID(4), index: LogIndex(6)), .control(Array(#"{"reportsWanted":{}}"#.utf8)),
         ]
     }
 

@@ -1,6 +1,5 @@
 internal import HoldfastDirectory
 internal import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastRaft
@@ -22,9 +21,7 @@ struct ProblemList {
     /// A report expires, as its withdrawal may be lost.
     private static let lifetime = Span.seconds(5)
 
-    mutating func heard(_ json: [UInt8], from peer: NodeID, now: Instant) {
-        reports[peer] = (try? JSON.decode([Problem].self, from: json)).map { ($0, now) }
-    }
+    mutating func heard(_ problems: [Problem], from peer: NodeID, now: Instant) { reports[peer] = (problems, now) }
 
     mutating func update(_ found: [Problem], on node: NodeID, coordinator: NodeID?, now: Instant, wall: WallTime) {
         let before = firstSeen
@@ -69,10 +66,8 @@ extension Engine {
         let status = clusterStatus(isForDiagnosis: true) ?? localStatus
         let found = status.diagnosis + diskProblems + formProblems + shardProblems + others
         problemList.update(found, on: node, coordinator: directoryReplica?.raft.leader, now: now, wall: time)
-        guard hadProblems || !problemList.own.isEmpty, let json = try? JSON.encode(problemList.own) else { return }
-        for peer in peers.order where UInt32(peers[peer]?.version ?? 0) >= FormatVersion.third {
-            post(.problems(json), to: peer)
-        }
+        guard hadProblems || !problemList.own.isEmpty else { return }
+        for peer in peers.order { post(.problems(found: problemList.own), to: peer) }
     }
 
     /// A member as this node sees it.

@@ -167,7 +167,7 @@ extension Engine {
             }
         } else {
             if !news.isEmpty { post(.report(news), to: target) }
-            if due == .everything, readsDigests { post(.reportDigest(reporter.digest), to: target) }
+            if due == .everything { post(.reportDigest(sum: reporter.digest), to: target) }
         }
     }
 

@@ -107,9 +107,7 @@ extension Engine {
 
     private var ownZone: Zone? { settings.zone.map { Zone(name: $0, isPreferred: $0 == settings.preferredZone) } }
 
-    func tellZone(to peer: NodeID) {
-        if let link = peers[peer], link.version >= FormatVersion.third { post(.zone(ownZone), to: peer) }
-    }
+    func tellZone(to peer: NodeID) { post(.zone(own: ownZone), to: peer) }
 
     /// Events for the reachable members that run with another zone than the directory has.
     func zoneChanges(_ directory: DirectoryState) -> [DirectoryEvent] {

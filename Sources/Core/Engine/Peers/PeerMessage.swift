@@ -1,9 +1,25 @@
 internal import HoldfastDirectory
+internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
 
-/// A message from one node's engine to another's. A frame holds several.
+/// A message between engines that is rare or small. To add one, add a case here and handle it in `Peers.swift`.
+///
+/// It travels as JSON, so the names of cases and labels are permanent. A node ignores the ones that it cannot read, and
+/// nodes of wire version 2 are sent none.
+enum ControlMessage: Codable {
+    /// The sum of the digests of the sender's current reports, instead of repeating them.
+    case reportDigest(sum: UInt64)
+    /// The coordinator's answer to a sum that differs from its own.
+    case reportsWanted
+    /// The problems that the sender has found.
+    case problems(found: [Problem])
+    /// The sender's zone, if it has one.
+    case zone(own: Zone?)
+}
+
+/// A message from one node's engine to another's, in a binary layout. A frame has several.
 enum PeerMessage {
     /// A message of one group.
     case raft(GroupID, Message)
@@ -15,10 +31,6 @@ enum PeerMessage {
     case reply(id: UInt64, Response)
     /// The state of the groups that the sender leads; to the coordinator.
     case report([LeaderReport])
-    /// The sum of the digests of the sender's current reports, in place of their repetition. From version 3 on.
-    case reportDigest(UInt64)
-    /// The coordinator's answer to a sum that differs from its own.
-    case reportsWanted
     /// A piece of a group's checkpoint, for a replica whose next entry is trimmed; in bulk.
     case checkpointPiece(GroupID, CheckpointPiece)
     /// How many bytes of that checkpoint have arrived without a gap.
@@ -28,23 +40,27 @@ enum PeerMessage {
     case checkpointHeld(GroupID, index: LogIndex)
     /// The kinds that the sender's program runs, and `kind:version` of those above version 1.
     case kinds([String])
-    /// The problems that the sender has found, as JSON. From version 3 on.
-    case problems([UInt8])
-    /// The sender's zone, if it has one; from version 3 on.
-    case zone(Zone?)
     /// What the sender's wall clock says.
     case clock(WallTime)
     /// The coordinator's order to the leader of a group.
     case order(GroupOrder)
     /// About executions that crash processes.
     case crashNotice(CrashNotice)
+    /// The JSON of a `ControlMessage`.
+    case control([UInt8])
 
     static var raftTag: UInt8 { 1 }
+
+    /// Nil for other messages, and for one that only a newer program knows.
+    var controlMessage: ControlMessage? {
+        guard case .control(let json) = self else { return nil }
+        return try? JSON.decode(ControlMessage.self, from: json)
+    }
 }
 
 /// One piece of an encoded `ShardCheckpoint`.
 struct CheckpointPiece {
-    /// The checkpoint's place in the log.
+    /// The checkpoint's position in the log.
     var index: LogIndex
     var term: Term
     /// Of all its bytes; XXH64.
@@ -81,10 +97,6 @@ extension ByteWriter {
             write(UInt8(5))
             write(UInt32(reports.count))
             for state in reports { write(state) }
-        case .reportDigest(let digest):
-            write(UInt8(15))
-            write(digest)
-        case .reportsWanted: write(UInt8(16))
         case .order(let order):
             write(UInt8(6))
             write(order)
@@ -106,16 +118,12 @@ extension ByteWriter {
             write(UInt8(9))
             write(group.rawValue)
             write(index.rawValue)
-        case .problems(let json):
+        case .control(let json):
             write(UInt8(30))
             writeLong(json)
         case .clock(let wall):
             write(UInt8(11))
             write(wall.milliseconds)
-        case .zone(let zone):
-            write(UInt8(14))
-            writeShort(zone?.name ?? "")
-            write(zone?.isPreferred ?? false)
         case .kinds(let kinds):
             write(UInt8(10))
             write(UInt16(kinds.count))
@@ -208,8 +216,6 @@ extension ByteReader {
             var reports: [LeaderReport] = []
             for _ in 0..<count { reports.append(try readReport()) }
             return .report(reports)
-        case 15: return .reportDigest(try read())
-        case 16: return .reportsWanted
         case 6: return .order(try readOrder())
         case 7:
             return .checkpointPiece(
@@ -220,16 +226,13 @@ extension ByteReader {
         case 8:
             return .checkpointProgress(GroupID(try read()), index: try readIndex(), bytes: try read())
         case 9: return .checkpointHeld(GroupID(try read()), index: try readIndex())
-        case 14:
-            let zone = Zone(name: try readShortString(), isPreferred: try readBool())
-            return .zone(zone.name.isEmpty ? nil : zone)
         case 10:
             let count = try read(UInt16.self)
             var kinds: [String] = []
             // Every name takes bytes, so the frame bounds the list.
             for _ in 0..<count { kinds.append(try readShortString()) }
             return .kinds(kinds)
-        case 30: return .problems(try readLong(limit: Self.fieldBytesMax))
+        case 30: return .control(try readLong(limit: Self.fieldBytesMax))
         case 20: return .crashNotice(try readCrashNotice())
         case let other: throw MalformedBytes("peer message \(other) is not known")
         }
@@ -241,7 +244,7 @@ extension ByteReader {
         case 2: return .started(last: try readExecution())
         case 3: return .suspect(try readExecution())
         case 4: return .leaving
-        case let other: throw MalformedBytes("word \(other) is not known")
+        case let other: throw MalformedBytes("crash notice \(other) is not known")
         }
     }
 

@@ -1,5 +1,6 @@
 internal import HoldfastDirectory
 internal import HoldfastEntities
+internal import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastRaft
 import HoldfastShards
@@ -161,6 +162,11 @@ extension Engine {
         peers[peer]?.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message) }
     }
 
+    func post(_ message: ControlMessage, to peer: NodeID) {
+        guard let link = peers[peer], link.version >= FormatVersion.third else { return }
+        if let json = try? JSON.encode(message) { post(.control(json), to: peer) }
+    }
+
     func broadcast(_ message: PeerMessage) {
         for peer in peers.order { post(message, to: peer) }
     }
@@ -277,20 +283,25 @@ extension Engine {
             admit(OpenRequest(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
         case .reply(let id, let response): forwardedReply(id, response, from: peer)
         case .kinds(let kinds): if peers[peer]!.runs(kinds) { reviewEverything() }
-        case .problems(let json): problemList.heard(json, from: peer, now: now)
-        case .zone(let zone): if membership.heard(zone, from: peer) { coordinator.isAtRest = false }
         case .clock(let wall): peers[peer]?.clock = (wall, now)
         case .report(let reports): coordinator.heard(reports, now: now)
-        case .reportDigest(let digest):
-            if !coordinator.confirm(digest, of: peer, now: now, settings) { post(.reportsWanted, to: peer) }
-        case .reportsWanted: reporter.repeatAll()
         case .order(let order): obey(order)
         case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
         case .checkpointProgress(let group, let index, let bytes):
             checkpointProgressed(group, at: peer, index: index, bytes: bytes)
         case .checkpointHeld(let group, let index): replica(group)?.checkpoints.note(index, heldBy: peer)
         case .crashNotice(let crashNotice): crashGuard.heard(crashNotice, from: peer, now: now)
+        case .control: if let control = message.controlMessage { handle(control, from: peer) }
         }
     }
 
+    private func handle(_ message: ControlMessage, from peer: NodeID) {
+        switch message {
+        case .problems(let found): problemList.heard(found, from: peer, now: now)
+        case .zone(let zone): if membership.heard(zone, from: peer) { coordinator.isAtRest = false }
+        case .reportDigest(let sum):
+            if !coordinator.confirm(sum, of: peer, now: now, settings) { post(.reportsWanted, to: peer) }
+        case .reportsWanted: reporter.repeatAll()
+        }
+    }
 }
