@@ -36,8 +36,7 @@ import Testing
             }
             #expect(free == ["c7": 1])
 
-            var selection = EntitySelection(limit: 1)
-            selection.expressions = ("id != 'c7'", "free, isOpen")
+            let selection = EntitySelection([.condition: "id != 'c7'", .select: "free, isOpen"], after: [], limit: 1)
             let sent = try await concerts.questions().entities(in: 0, selection)
             #expect(sent.entities.map(\.state?.description) == [#"{"free":0,"isOpen":true}"#])
             let failure = await #expect(throws: Failure.self) { try await concerts.list(select: "fre", as: Seats.self) }

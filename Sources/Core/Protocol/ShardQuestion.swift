@@ -51,14 +51,37 @@ public struct ShardQuestion: Hashable, Sendable {
     }
 }
 
+/// The parameters of a list of entities, by their names in HTTP. Routes, OpenAPI, typed clients and the wire follow from
+/// this list; `EntityWalk` applies them. Add new ones at the end, as the wire identifies them by position.
+package enum ListParameter: String, CaseIterable, Sendable {
+    case condition = "where"
+    case select, prefix
+
+    package var summary: String {
+        switch self {
+        case .condition: "An SQLite expression over id, revision and state: state->>'balance' < 10"
+        case .select: "What to return in place of each state: members, as in title,free, or an SQLite expression."
+        case .prefix: "Only ids that begin with it."
+        }
+    }
+
+    /// Those that leave the states' type as it is, which typed clients offer.
+    package static let filters: [ListParameter] = allCases.filter { $0 != .select }
+    /// Those that travel in `EntitySelection.condition`; the prefix has a field of its own.
+    package static let packed: [ListParameter] = allCases.filter { $0 != .prefix }
+}
+
+/// What a list of entities is to show. An empty text counts as none.
+package typealias ListQuery = [ListParameter: String]
+
 /// Selects entities of a shard, in the order of their ids' bytes.
 public struct EntitySelection: Hashable, Sendable {
     /// Only ids after this one; empty for all.
     public var after: [UInt8]
     /// Only ids that begin with these bytes.
     public var prefix: [UInt8]
-    /// An SQLite expression over `id`, `revision` and `state`; empty for all. A zero byte and a second expression may
-    /// follow, whose value replaces each state. Nodes of release 0.2 forward that, and refuse it as owners.
+    /// An SQLite expression over `id`, `revision` and `state`; empty for all. Further parameters of the list may follow,
+    /// each after a zero byte, so that nodes of release 0.2 forward them, and refuse them as owners.
     public var condition: String
     /// The most entities; a page may have fewer.
     public var limit: UInt32
@@ -77,14 +100,22 @@ public struct EntitySelection: Hashable, Sendable {
     /// The longest condition, in bytes.
     public static let conditionBytesMax = 1_024
 
-    /// The parts of `condition`; `select` is empty for whole states.
-    package var expressions: (where: String, select: String) {
-        get {
-            let parts = condition.utf8.split(separator: 0, maxSplits: 1, omittingEmptySubsequences: false)
-                .map { String(decoding: $0, as: UTF8.self) }
-            return (parts[0], parts.count > 1 ? parts[1] : "")
-        }
-        set { condition = newValue.where + (newValue.select.isEmpty ? "" : "\0" + newValue.select) }
+    /// - Parameter query: has no zero byte in its `packed` parameters.
+    package init(_ query: ListQuery, after: [UInt8], limit: UInt32) {
+        var parts = ListParameter.packed.map { query[$0] ?? "" }
+        while parts.last == "" { parts.removeLast() }
+        self.init(
+            after: after, prefix: Array((query[.prefix] ?? "").utf8), condition: parts.joined(separator: "\0"),
+            limit: limit)
+    }
+
+    /// The parameters in `condition` that are not empty. Those of a newer program stay part of the last one, whose
+    /// zero byte is then refused.
+    package var query: ListQuery {
+        let names = ListParameter.packed
+        let parts = condition.utf8.split(separator: 0, maxSplits: names.count - 1, omittingEmptySubsequences: false)
+        return ListQuery(uniqueKeysWithValues: zip(names, parts.map { String(decoding: $0, as: UTF8.self) }))
+            .filter { !$0.value.isEmpty }
     }
 
     package func takes(_ entity: [UInt8]) -> Bool {

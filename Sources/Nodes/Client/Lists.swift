@@ -99,7 +99,7 @@ extension EntityCollection {
         after cursor: String? = nil
     ) async throws(Failure) -> SelectedList<Value> {
         let page = try await questions().list(
-            ListQuery(prefix: prefix, condition: condition, select: select, after: cursor),
+            [.prefix: prefix, .condition: condition, .select: select], after: cursor,
             limit: min(max(limit, 1), 1_024))
         var items: [SelectedList<Value>.Item] = []
         for entity in page.entities {
@@ -140,24 +140,6 @@ struct PagedSequence<Element: Sendable, Cursor: Sendable>: AsyncSequence, AsyncI
     }
 }
 
-/// Selects entities of a kind.
-package struct ListQuery: Sendable {
-    package var prefix: String
-    /// An SQLite expression over `id`, `revision` and `state`; empty: all.
-    package var condition: String
-    /// Members, or an expression, to return in place of each state; empty: the whole state.
-    package var select: String
-    /// The end of the last page.
-    package var after: String?
-
-    package init(prefix: String = "", condition: String = "", select: String = "", after: String? = nil) {
-        self.select = select
-        self.prefix = prefix
-        self.condition = condition
-        self.after = after
-    }
-}
-
 /// A page of a kind's entities.
 package struct ListPage: Sendable {
     package var entities: [ListedEntity] = []
@@ -169,33 +151,31 @@ extension KindQuestions {
     /// Entities by shard, and within a shard by the bytes of their ids; each page is current for its shard.
     ///
     /// If few entities match, a page may have fewer than `limit`, or none, and still not be the last: see `next`.
-    package func list(_ wish: ListQuery, limit: Int) async throws(Failure) -> ListPage {
-        guard !(wish.condition + wish.select).utf8.contains(0) else {
+    package func list(_ query: ListQuery, after: String?, limit: Int) async throws(Failure) -> ListPage {
+        guard !ListParameter.packed.contains(where: { query[$0]?.utf8.contains(0) ?? false }) else {
             throw Failure(.badExpression, "the expression cannot be used: it has a zero byte in it")
         }
-        var place =
-            try wish.after.map { (text) throws(Failure) in try ListCursor(text, shards: shards) }
-            ?? .start
+        var cursor = try after.map { (text) throws(Failure) in try ListCursor(text, shards: shards) } ?? .start
         let end = ContinuousClock.now + Self.pageTime
         var page = ListPage()
         var bytes = 0
-        var last = place
-        while place.shard < shards {
-            var selection = EntitySelection(after: place.id, prefix: Array(wish.prefix.utf8), limit: 0)
-            selection.expressions = (wish.condition, wish.select)
+        var last = cursor
+        while cursor.shard < shards {
             // One more than wanted, to know whether there are more.
-            selection.limit = UInt32(clamping: limit - page.entities.count + 1)
+            let selection = EntitySelection(
+                query, after: cursor.id, limit: UInt32(clamping: limit - page.entities.count + 1))
             let found: EntityPage
-            do throws(Failure) { found = try await entities(in: place.shard, selection) } catch {
-                // Release 0.2 takes both expressions for one.
+            do throws(Failure) { found = try await entities(in: cursor.shard, selection) } catch {
+                // Release 0.2 reads all parameters as one expression.
                 if error.code == .badExpression, error.message.contains("it has a zero byte") {
                     throw Failure(
                         .badExpression,
-                        "the owner of \(kind)/\(place.shard) runs release 0.2, which has no `select`: upgrade it first")
+                        "the owner of \(kind)/\(cursor.shard) runs release 0.2, which has no `select`: upgrade it first"
+                    )
                 }
                 // Return what has been found; the next page reports the error.
                 guard !page.entities.isEmpty, error.code != .badExpression else { throw error }
-                page.next = place.description
+                page.next = cursor.description
                 return page
             }
             for entity in found.entities {
@@ -205,13 +185,13 @@ extension KindQuestions {
                 }
                 page.entities.append(entity)
                 bytes += entity.state?.bytes.count ?? 0
-                last = ListCursor(shard: place.shard, id: Array(entity.id.utf8))
+                last = ListCursor(shard: cursor.shard, id: Array(entity.id.utf8))
             }
-            place =
-                found.next.map { ListCursor(shard: place.shard, id: Array($0.utf8)) }
-                ?? ListCursor(shard: place.shard + 1, id: [])
-            if place.shard < shards, bytes >= Self.pageBytes || ContinuousClock.now >= end {
-                page.next = place.description
+            cursor =
+                found.next.map { ListCursor(shard: cursor.shard, id: Array($0.utf8)) }
+                ?? ListCursor(shard: cursor.shard + 1, id: [])
+            if cursor.shard < shards, bytes >= Self.pageBytes || ContinuousClock.now >= end {
+                page.next = cursor.description
                 return page
             }
         }

@@ -11,7 +11,8 @@ extension HTTPOperation {
     static let entities: [HTTPOperation] = [
         HTTPOperation(
             .get, "/v1/entities/{kind}", id: "{kind}-list", "List the entities that have events",
-            role: .read, scope: .entities, label: "list", parameters: [.condition, .select, .prefix, .limit, .after],
+            role: .read, scope: .entities, label: "list",
+            parameters: ListParameter.allCases.map(Parameter.init) + [.limit, .after],
             responses: .read(
                 .record(["entities": .list(of: listedEntity), "next": .nullable(.text)]),
                 "A page; next is null on the last one. With select, each state is the selected value instead"),
@@ -35,13 +36,11 @@ extension HTTPOperation {
 // MARK: Lists
 
 extension Parameter {
-    fileprivate static let condition = Parameter(
-        "where", "An SQLite expression over id, revision and state: state->>'balance' < 10",
-        ["type": "string", "maxLength": 1_024])
-    fileprivate static let select = Parameter(
-        "select", "What to return in place of each state: members, as in title,free, or an SQLite expression.",
-        ["type": "string", "maxLength": 1_024])
-    fileprivate static let prefix = Parameter("prefix", "Only ids that begin with it.")
+    fileprivate init(_ parameter: ListParameter) {
+        let isBounded = ListParameter.packed.contains(parameter)
+        self.init(parameter.rawValue, parameter.summary, isBounded ? ["type": "string", "maxLength": 1_024] : .text)
+    }
+
     fileprivate static let after = Parameter("after", "The value of next on the previous page.")
 }
 
@@ -56,10 +55,11 @@ private func list(_ request: APIRequest) async throws -> Answer {
         @ExplicitNull var next: String?
     }
     let limit = try request.limit()
-    let selection = ListQuery(
-        prefix: try request.limits.prefix(within: request.text(.prefix) ?? ""),
-        condition: request.text(.condition) ?? "", select: request.text(.select) ?? "", after: request.text(.after))
-    let page = try await request.questions(about: request.target.kind).list(selection, limit: limit)
+    var query = ListQuery()
+    for parameter in ListParameter.allCases { query[parameter] = try request.text(Parameter(parameter)) }
+    query[.prefix] = try request.limits.prefix(within: query[.prefix] ?? "")
+    let after = try request.text(.after)
+    let page = try await request.questions(about: request.target.kind).list(query, after: after, limit: limit)
     return Answer(json: Page(entities: page.entities, next: page.next))
 }
 

@@ -183,13 +183,14 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         let next = try await cluster.withCluster { cluster in
             let timeout = self.cluster.limit
             let questions = try await cluster.questions(about: kind, timeout: timeout)
-            var wish = ListQuery(prefix: prefix, condition: condition, select: select, after: after)
+            let query: ListQuery = [.prefix: prefix, .condition: condition, .select: select]
+            var cursor = after
             var left = limit ?? .max
             while true {
-                let page = try await questions.list(wish, limit: min(left, Self.pageLimit))
+                let page = try await questions.list(query, after: cursor, limit: min(left, Self.pageLimit))
                 for entity in page.entities { show(entity) }
                 left -= page.entities.count
-                wish.after = page.next
+                cursor = page.next
                 guard page.next != nil, left > 0 else { return page.next }
             }
         }

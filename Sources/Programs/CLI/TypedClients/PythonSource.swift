@@ -1,4 +1,5 @@
 internal import HoldfastJSON
+internal import HoldfastProtocol
 
 /// Writes the client in Python.
 struct PythonSource {
@@ -9,6 +10,9 @@ struct PythonSource {
             "# A typed client of \(Self.literal(.string(client.program))), made by its command `client python`: do not edit it, make it again."
         ]
         lines.append(String(decoding: PackageResources.client_py, as: UTF8.self))
+        lines +=
+            ["", "class _Filters(TypedDict, total=False):"] + ListParameter.filters.map { "    \($0.rawValue): str" }
+            + [""]
         for declaration in client.declarations { lines += [""] + declare(declaration) + [""] }
         for kind in client.kinds { lines += [""] + entity(kind) + [""] }
         lines += ["", "class Client(Cluster):", "    \"\"\"The entities of the program.\"\"\""]

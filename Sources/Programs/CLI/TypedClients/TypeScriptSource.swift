@@ -1,4 +1,5 @@
 internal import HoldfastJSON
+internal import HoldfastProtocol
 
 /// Writes the client in TypeScript.
 struct TypeScriptSource {
@@ -10,6 +11,10 @@ struct TypeScriptSource {
             "//",
         ]
         lines.append(String(decoding: PackageResources.client_ts, as: UTF8.self))
+        lines += [
+            "const _filters = \(Self.literal(.array(ListParameter.filters.map { .string($0.rawValue) }))) as const;",
+            "type _Filters = { [name in (typeof _filters)[number]]?: string };", "",
+        ]
         for declaration in client.declarations { lines += declare(declaration) + [""] }
         for kind in client.kinds { lines += entity(kind) + [""] }
         lines += ["/** The entities of the program. */", "export class Client extends Cluster {"]

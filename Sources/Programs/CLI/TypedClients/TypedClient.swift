@@ -79,6 +79,6 @@ package struct TypedClient {
         "Uint8Array",
         // In Python.
         "Any", "Callable", "Exception", "False", "Generic", "Iterator", "Literal", "LookupError", "None", "NotRequired",
-        "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict", "ValueError",
+        "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict", "Unpack", "ValueError",
     ]
 }

@@ -188,9 +188,9 @@ private struct EntityWalk {
 
     init(_ selection: EntitySelection) throws(ConditionError) {
         self.selection = selection
-        let expressions = selection.expressions
-        condition = expressions.where.isEmpty ? nil : try RowCondition(expressions.where)
-        select = expressions.select.isEmpty ? nil : try RowCondition(select: expressions.select)
+        let query = selection.query
+        condition = try query[.condition].map { (text) throws(ConditionError) in try RowCondition(text) }
+        select = try query[.select].map { (text) throws(ConditionError) in try RowCondition(select: text) }
     }
 
     /// Whether to poll `isWanted` now.

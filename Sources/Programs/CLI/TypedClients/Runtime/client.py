@@ -14,7 +14,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, Literal, NotRequired, TypedDict, TypeVar
+from typing import Any, Generic, Literal, NotRequired, TypedDict, TypeVar, Unpack
 from urllib.parse import quote, urlencode, urlsplit
 
 _Result = TypeVar("_Result")
@@ -228,9 +228,9 @@ class Kind(Generic[_Entity, _State, _Event]):
     def __call__(self, id: str) -> _Entity:
         return self._entity(self._cluster, self._name, id)
 
-    def entities(self, *, where: str = "", prefix: str = "") -> Iterator[Listed[_State]]:
+    def entities(self, **filters: Unpack[_Filters]) -> Iterator[Listed[_State]]:
         """Lists all entities with events. `where` is an SQLite expression over id, revision and state: state->>'balance' < 10"""
-        choices = {name: value for name, value in (("where", where), ("prefix", prefix)) if value}
+        choices = {name: value for name, value in filters.items() if value}
         while True:
             page = self._cluster._call("GET", f"/v1/entities/{self._name}?{urlencode(choices)}", None, {}, _document("entities"))
             yield from page["entities"]

@@ -228,7 +228,7 @@ export class Entity<State> {
 export interface Kind<Item, State, Event> {
   (id: string): Item;
   /** Lists all entities with events. `where` is an SQLite expression over id, revision and state: state->>'balance' < 10 */
-  entities(options?: { where?: string; prefix?: string }): AsyncIterableIterator<Listed<State>>;
+  entities(options?: _Filters): AsyncIterableIterator<Listed<State>>;
   /** All events up to now, after a position or from the oldest one on. */
   events(options?: FeedOptions): AsyncIterableIterator<Event>;
   /** All events and then new ones as they happen, without end. Reconnects if necessary. `after: "now"` skips the existing events. */
@@ -239,9 +239,9 @@ function kindOf<Item, State, Event>(cluster: Cluster, name: string, entity: new 
   const feed = `/v1/events/${name}`;
   const wish = (after: string | undefined, options: FeedOptions) => ({ after: after ?? null, type: options.types ?? [], limit: 1_024 });
 
-  async function* entities(options: { where?: string; prefix?: string } = {}): AsyncIterableIterator<Listed<State>> {
+  async function* entities(options: _Filters = {}): AsyncIterableIterator<Listed<State>> {
     for (let after: string | undefined; ; ) {
-      const choices = { where: options.where || undefined, prefix: options.prefix || undefined, after };
+      const choices = { ...Object.fromEntries(_filters.map((name) => [name, options[name] || undefined])), after };
       const page = await cluster._call("GET", `/v1/entities/${name}${search(choices)}`, undefined, {}, json("entities"));
       yield* page.entities;
       if (page.next === null) return;
