@@ -13,10 +13,19 @@ import Testing
         let json = """
             {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "members": [
               {"node": 1, "name": "node-1", "address": "127.0.0.1:7400", "status": "up", "isReachable": true, "owned": 1, "replicas": 1},
-              {"node": 2, "name": "node-2", "address": "127.0.0.1:7401", "status": "up", "isReachable": false, "owned": 0, "replicas": 1}
+              {"node": 2, "name": "node-2", "address": "127.0.0.1:7401", "status": "up", "isReachable": false, "owned": 0, "replicas": 1,
+               "details": {"zone": "b", "preferred": true}}
             ], "shards": \(shards)}
             """
         return ClusterOverview(try JSON.decode(ClusterStatus.self, from: Array(json.utf8)))
+    }
+
+    @Test func `a member's details stand beside its other fields`() throws {
+        #expect(
+            try report("[]").members.map { String(decoding: try JSON.encode($0), as: UTF8.self) } == [
+                #"{"node":1,"name":"node-1","address":"127.0.0.1:7400","status":"up","reachable":true,"owns":1,"replicas":1}"#,
+                #"{"node":2,"name":"node-2","address":"127.0.0.1:7401","status":"up","reachable":false,"owns":0,"replicas":1,"zone":"b","preferred":true}"#,
+            ])
     }
 
     @Test func `a shard on its way shows what is made and what is to go`() throws {

@@ -60,7 +60,6 @@ public struct ClusterStatus: Codable, Sendable {
         public var name: String
         public var address: String
         public var status: MemberStatus
-        package var zone: Zone?
         public var isReachable: Bool
         /// Shards that it owns, and shards of which it has a replica.
         public var owned: Int
@@ -71,13 +70,23 @@ public struct ClusterStatus: Codable, Sendable {
         public var isDiskImpaired: Bool?
         /// The newest format that its program can read; nil if unknown.
         public var format: UInt32?
+        /// Nil from an older coordinator.
+        package var details: Details?
+
+        /// Further fields of a member, which `GET /v1/cluster` and `cluster status --json` show under these names. Each
+        /// is optional, as an older coordinator does not send it.
+        package struct Details: Codable, Sendable {
+            package var zone: String?
+            /// Whether that is the preferred zone.
+            package var preferred: Bool?
+        }
 
         package init(_ member: Member, isReachable: Bool, owned: Int, replicas: Int) {
             node = member.id
             name = member.name
             address = member.address.description
             status = member.status
-            zone = member.zone
+            details = Details(zone: member.zone?.name, preferred: member.zone?.isPreferred)
             self.isReachable = isReachable
             self.owned = owned
             self.replicas = replicas

@@ -47,10 +47,22 @@ public struct ClusterOverview: Encodable, Sendable {
         public var owns: Int
         /// How many replicas it has.
         public var replicas: Int
-        /// Its zone, if it has one.
-        public var zone: String?
-        /// Whether that is the preferred zone.
-        public var preferred: Bool?
+        package var details: ClusterStatus.MemberState.Details?
+
+        private enum CodingKeys: CodingKey { case node, name, address, status, reachable, owns, replicas }
+
+        /// Writes one object, which also has the member's zone.
+        public func encode(to encoder: any Encoder) throws {
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            try container.encode(node, forKey: .node)
+            try container.encode(name, forKey: .name)
+            try container.encode(address, forKey: .address)
+            try container.encode(status, forKey: .status)
+            try container.encode(reachable, forKey: .reachable)
+            try container.encode(owns, forKey: .owns)
+            try container.encode(replicas, forKey: .replicas)
+            try details?.encode(to: encoder)
+        }
     }
 
     /// One shard.
@@ -110,7 +122,7 @@ public struct ClusterOverview: Encodable, Sendable {
             MemberLine(
                 node: member.node.rawValue, name: member.name, address: member.address,
                 status: member.status.rawValue, reachable: member.isReachable, owns: member.owned,
-                replicas: member.replicas, zone: member.zone?.name, preferred: member.zone?.isPreferred)
+                replicas: member.replicas, details: member.details)
         }
         shards = status.shards.map { shard in
             var behind: [String: UInt64] = [:]

@@ -323,8 +323,9 @@ extension ClusterOverview {
     private var zoneLines: [String] {
         var nodes: [String: String] = [:]
         for member in members where member.status != "removed" {
-            guard let name = member.zone else { continue }
-            nodes["\(Zone(name: name, isPreferred: member.preferred == true))", default: ":"] += " \(member.node)"
+            guard let name = member.details?.zone else { continue }
+            nodes["\(Zone(name: name, isPreferred: member.details?.preferred == true))", default: ":"] +=
+                " \(member.node)"
         }
         guard !nodes.isEmpty else { return [] }
         let list = nodes.map { $0.key + $0.value }.sorted().joined(separator: "; ")
