@@ -43,8 +43,7 @@ import Testing
 
     @Test mutating func `reports merge into the coordinator's words and the earliest time, and expire`() throws {
         _ = shown([away("mine")], at: 0)
-        list.heard(try JSON.encode([away("theirs", since: 2_000)]), from: NodeID(2), now: Instant.zero + .seconds(5))
-        list.heard(Array("no JSON".utf8), from: NodeID(4), now: Instant.zero + .seconds(5))
+        list.heard([away("theirs", since: 2_000)], from: NodeID(2), now: Instant.zero + .seconds(5))
         let (merged, expired) = (shown([away("mine")], at: 6), shown([], at: 11))
         #expect(merged == [away("theirs", since: 0)] && expired.isEmpty)
     }
@@ -52,7 +51,7 @@ import Testing
     @Test mutating func `a flood of one type hides neither other types nor those of a newer program`() throws {
         var newer = away("new")
         newer.name = "from-the-future"
-        list.heard(try JSON.encode([newer] + (1...99).map { away("gone", node: $0) }), from: NodeID(2), now: .zero)
+        list.heard([newer] + (1...99).map { away("gone", node: $0) }, from: NodeID(2), now: .zero)
         let names = shown([Problem(.diskFull, nodes: [NodeID(1)], "full")], at: 0).map(\.name)
         #expect(names == ["disk-full"] + Array(repeating: "node-unreachable", count: 20) + ["from-the-future"])
     }

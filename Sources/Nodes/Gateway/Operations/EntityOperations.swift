@@ -56,9 +56,9 @@ private func list(_ request: APIRequest) async throws -> Answer {
     }
     let limit = try request.limit()
     var query = ListQuery()
-    for parameter in ListParameter.allCases { query[parameter] = try request.text(Parameter(parameter)) }
+    for parameter in ListParameter.allCases { query[parameter] = request.text(Parameter(parameter)) }
     query[.prefix] = try request.limits.prefix(within: query[.prefix] ?? "")
-    let after = try request.text(.after)
+    let after = request.text(.after)
     let page = try await request.questions(about: request.target.kind).list(query, after: after, limit: limit)
     return Answer(json: Page(entities: page.entities, next: page.next))
 }
