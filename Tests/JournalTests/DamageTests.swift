@@ -19,12 +19,22 @@ import Testing
     @Test(arguments: [3, 7] as [UInt64])
     func `a trim or truncation does not take over the damaged term of the entry at its edge`(index: UInt64) throws {
         let folder = Folder()
-        try journal(folder)
-        let (file, _) = try JournalFile.opened(folder)
+        let file = try JournalFile.withGroup(folder, JournalOptions())
+        var log = LogMaker()
+        let entries = log.increments(10)
+        let (point, state) = checkpoint(entries[4])
+        try file.write(batch { $0.append(group1, entries) })
+        // Only committed entries can be trimmed, and only the others truncated.
+        try file.write(
+            batch {
+                $0.checkpoint(group1, at: point, state)
+                $0.commit(group1, LogIndex(5))
+            })
         try folder.sql("UPDATE journal SET term = 2 WHERE log_index = \(index)")
         let next = LogIndex(index + 1)
-        let change = batch { index == 3 ? $0.trim(group1, before: next) : $0.truncate(GroupID(2), from: next) }
-        #expect(journalError { try file.write(change) }?.code == .corrupt)
+        let change = batch { index == 3 ? $0.trim(group1, before: next) : $0.truncate(group1, from: next) }
+        let error = journalError { try file.write(change) }
+        #expect(error?.code == .corrupt && error?.message.contains("entry \(index) ") == true)
     }
 
     private func journal(_ folder: Folder) throws { try folder.put(Self.sound.get()) }
