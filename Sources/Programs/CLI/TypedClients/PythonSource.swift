@@ -6,7 +6,7 @@ struct PythonSource {
 
     var text: String {
         var lines = [
-            "# A typed client of \(Self.literal(.string(client.program))), made by its command `client python`: do not edit it, make it again."
+            "# A typed client of \(Words.quoted(client.program)), made by its command `client python`: do not edit it, make it again."
         ]
         lines.append(String(decoding: PackageResources.client_py, as: UTF8.self))
         for declaration in client.declarations { lines += [""] + declare(declaration) + [""] }
@@ -14,13 +14,13 @@ struct PythonSource {
         lines += ["", "class Client(Cluster):", "    \"\"\"The entities of the program.\"\"\""]
         var names = UniqueNames(reserved: Self.keywords)
         // A member named `property` hides the decorator from all members after it.
-        let members = client.kinds.map { (name: names.take(Words.snake($0.name)), kind: $0) }
+        let members = client.kinds.map { (name: names.claim(Words.snake($0.name)), kind: $0) }
         for (name, kind) in members.filter({ $0.name != "property" }) + members.filter({ $0.name == "property" }) {
             lines += [
                 "", "    @property",
                 "    def \(name)(self) -> Kind[\(kind.type), \(type(kind.state)), \(type(kind.event))]:",
             ]
-            lines.append("        return Kind(self, \(Self.literal(.string(kind.name))), \(kind.type))")
+            lines.append("        return Kind(self, \(Words.quoted(kind.name)), \(kind.type))")
         }
         return lines.joined(separator: "\n") + "\n"
     }
@@ -37,12 +37,13 @@ struct PythonSource {
                 message.isQuery ? "is_local: bool = False" : "key: str | None = None, if_revision: int | None = None"
             let reply = message.isQuery ? type(message.reply) : "Receipt[\(type(message.reply))]"
             lines += [
-                "", "    def \(names.take(Words.snake(message.name)))(self, body: \(body), *, \(options)) -> \(reply):",
+                "",
+                "    def \(names.claim(Words.snake(message.name)))(self, body: \(body), *, \(options)) -> \(reply):",
             ]
             if let refusal = message.refusal {
                 lines.append("        \"\"\"The refusal is \(type(refusal).replacing("\"", with: "'")).\"\"\"")
             }
-            let name = Self.literal(.string(message.name))
+            let name = Words.quoted(message.name)
             if message.isQuery {
                 lines += ["        reply: \(reply) = self._ask(\(name), body, is_local)", "        return reply"]
             } else {
@@ -62,7 +63,7 @@ struct PythonSource {
                 note: "One of these members.")
         case .events([]): return ["\(name) = Change[str | None, Any]"]
         case .events(let events):
-            let types = events.map { "Change[Literal[\(Self.literal(.string($0.name)))], \(type($0.type))]" }
+            let types = events.map { "Change[Literal[\(Words.quoted($0.name))], \(type($0.type))]" }
             return types.count == 1
                 ? ["\(name) = \(types[0])"]
                 : ["\(name) = ("] + types.enumerated().map { ($0.offset == 0 ? "    " : "    | ") + $0.element } + [")"]
@@ -80,7 +81,7 @@ struct PythonSource {
             })
         else {
             return ["\(name) = TypedDict(", "    \"\(name)\",", "    {"]
-                + members.map { "        \(Self.literal(.string($0.name))): \($0.type)," } + ["    },", ")"]
+                + members.map { "        \(Words.quoted($0.name)): \($0.type)," } + ["    },", ")"]
         }
         return ["class \(name)(TypedDict):"] + (note.map { ["    \"\"\"\($0)\"\"\"", ""] } ?? [])
             + members.map { "    \($0.name): \($0.type)" }
@@ -95,16 +96,13 @@ struct PythonSource {
         case .boolean: "bool"
         case .null: "None"
         case .empty: "dict[str, Any]"
-        case .literals(let values): "Literal[\(values.map(Self.literal).joined(separator: ", "))]"
+        case .literals(let values): "Literal[\(values.map(\.description).joined(separator: ", "))]"
         case .list(let element): "list[\(self.type(element))]"
         case .map(let value): "dict[str, \(self.type(value))]"
         case .choice(let types): types.map(self.type).joined(separator: " | ")
         case .named(let name): name
         }
     }
-
-    /// JSON's texts and integers are valid in Python.
-    private static func literal(_ value: JSONValue) -> String { value.description }
 
     private static let keywords: Set<String> = [
         "False", "None", "True", "and", "as", "assert", "async", "await", "break", "class", "continue", "def", "del",

@@ -50,7 +50,7 @@ struct TypeCatalog {
     mutating func begin(_ kind: String, keeping messages: [String]) -> String {
         self.kind = Words.type(kind)
         kept = Set(messages.map { self.kind + Words.type($0) })
-        return names.take(self.kind)
+        return names.claim(self.kind)
     }
 
     /// The type of a message, with the first of the names that is free or has the same type.
@@ -110,7 +110,7 @@ struct TypeCatalog {
     }
 
     private mutating func add(_ name: String, _ content: Declaration.Content) -> ValueType {
-        let name = names.take(name)
+        let name = names.claim(name)
         declarations.append(Declaration(name: name, content: content))
         return .named(name)
     }
@@ -146,7 +146,9 @@ enum Words {
         return snake
     }
 
-    /// Whether it is a valid identifier.
+    /// A string literal. Those of JSON are valid in both languages.
+    static func quoted(_ text: String) -> String { JSONValue.string(text).description }
+
     static func isIdentifier(_ name: String) -> Bool {
         name.first?.isNumber == false && name.allSatisfy { isPlain($0) || $0 == "_" }
     }
@@ -166,7 +168,7 @@ struct UniqueNames {
     func isFree(_ name: String) -> Bool { !taken.contains(name) }
 
     /// The name, with `_` appended until it is unique.
-    mutating func take(_ name: String) -> String {
+    mutating func claim(_ name: String) -> String {
         var name = name
         while !taken.insert(name).inserted { name += "_" }
         return name

@@ -6,7 +6,7 @@ struct TypeScriptSource {
 
     var text: String {
         var lines = [
-            "// A typed client of \(Self.literal(.string(client.program))), made by its command `client typescript`: do not edit it, make it again.",
+            "// A typed client of \(Words.quoted(client.program)), made by its command `client typescript`: do not edit it, make it again.",
             "//",
         ]
         lines.append(String(decoding: PackageResources.client_ts, as: UTF8.self))
@@ -18,7 +18,7 @@ struct TypeScriptSource {
         for kind in client.kinds {
             let types = "\(kind.type), \(type(kind.state)), \(type(kind.event))"
             lines.append(
-                "  readonly \(names.take(Words.camel(kind.name))) = kindOf<\(types)>(this, \(Self.literal(.string(kind.name))), \(kind.type));"
+                "  readonly \(names.claim(Words.camel(kind.name))) = kindOf<\(types)>(this, \(Words.quoted(kind.name)), \(kind.type));"
             )
         }
         return (lines + ["}"]).joined(separator: "\n") + "\n"
@@ -33,9 +33,9 @@ struct TypeScriptSource {
             let (options, result, call) =
                 message.isQuery ? ("AskOptions", reply, "_ask") : ("SendOptions", "Receipt<\(reply)>", "_send")
             lines.append(
-                "  \(names.take(Words.camel(message.name)))(body: \(body), options: \(options) = {}): Promise<\(result)> {"
+                "  \(names.claim(Words.camel(message.name)))(body: \(body), options: \(options) = {}): Promise<\(result)> {"
             )
-            lines += ["    return this.\(call)(\(Self.literal(.string(message.name))), body, options);", "  }"]
+            lines += ["    return this.\(call)(\(Words.quoted(message.name)), body, options);", "  }"]
         }
         return lines + ["}"]
     }
@@ -47,7 +47,7 @@ struct TypeScriptSource {
         case .cases(let members): return union(declaration.name, members.map { "{ \(member($0)) }" })
         case .events([]): return union(declaration.name, ["Change<string | undefined, unknown>"])
         case .events(let events):
-            return union(declaration.name, events.map { "Change<\(Self.literal(.string($0.name))), \(type($0.type))>" })
+            return union(declaration.name, events.map { "Change<\(Words.quoted($0.name)), \(type($0.type))>" })
         }
     }
 
@@ -58,7 +58,7 @@ struct TypeScriptSource {
     }
 
     private func member(_ member: Declaration.Member) -> String {
-        (Words.isIdentifier(member.name) ? member.name : Self.literal(.string(member.name)))
+        (Words.isIdentifier(member.name) ? member.name : Words.quoted(member.name))
             + (member.isRequired ? ": " : "?: ") + type(member.type)
     }
 
@@ -70,13 +70,11 @@ struct TypeScriptSource {
         case .boolean: "boolean"
         case .null: "null"
         case .empty: "Record<string, never>"
-        case .literals(let values): values.map(Self.literal).joined(separator: " | ")
+        case .literals(let values): values.map(\.description).joined(separator: " | ")
         case .list(let element): "Array<\(self.type(element))>"
         case .map(let value): "Record<string, \(self.type(value))>"
         case .choice(let types): types.map(self.type).joined(separator: " | ")
         case .named(let name): name
         }
     }
-
-    private static func literal(_ value: JSONValue) -> String { value.description }
 }
