@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(arguments: ["9223372036854775808", "-9223372036854775809", "1.5", "ten", "", "0x10", " 1"])
-    func `an amount that is none is usage`(_ text: String) {
+    func `an invalid amount is a usage error`(_ text: String) {
         #expect {
             try HoldfastCommand.parseAsRoot(["counter", "increment", "alice", "--by", text])
         } throws: { error in
@@ -28,7 +28,22 @@ import Testing
         }
     }
 
-    @Test func `an id that looks like an option stands after two dashes`() throws {
+    @Test func `a number outside its option's range is usage`() throws {
+        #expect(try parse(BenchCommand.self, "bench", "--callers", "1e5").callers == 100_000)
+        #expect(try parse(BenchCommand.self, "bench").callers == 256)
+        #expect(try parse(SimulateCommand.self, "simulate").seeds == nil)
+        #expect(try parse(SimulateCommand.self, "simulate", "--seeds", "7").seeds == 7)
+        for arguments in [["bench", "--callers", "100001"], ["simulate", "--seeds", "0"], ["dev", "--nodes", "10"]] {
+            #expect {
+                try HoldfastCommand.parseAsRoot(arguments)
+            } throws: { error in
+                HoldfastCommand.exitCode(for: error).rawValue == 64
+                    && HoldfastCommand.message(for: error).contains("a whole number from 1 to")
+            }
+        }
+    }
+
+    @Test func `an id that looks like an option comes after two dashes`() throws {
         #expect(try parse(CounterGet.self, "counter", "get", "--", "--json").id == "--json")
         #expect(!Invocation(["counter", "get", "--", "--json"]).wantsJSON)
         #expect(Invocation(["counter", "get", "x", "--json"]).wantsJSON)
@@ -49,7 +64,7 @@ import Testing
     }
 
     @Test(arguments: ["0", "-1", "nan", "inf", "soon", "1e300"])
-    func `a time that is none is refused`(_ text: String) {
+    func `an invalid time is refused`(_ text: String) {
         #expect(Seconds(argument: text) == nil)
     }
 
@@ -96,7 +111,7 @@ import Testing
 
 struct UnknownCommandTests {
     @Test(arguments: ["certificates", "init", "counter"])
-    func `a command that holdfast alone has is told apart from a typing error`(word: String) {
+    func `a command that holdfast alone has is distinguished from a typing error`(word: String) {
         let unknown = UnknownCommand(word: word, group: "bank", commands: ["node", "entity"])
         #expect(unknown.message.contains("`swift run holdfast \(word)`"))
     }

@@ -103,7 +103,7 @@ import Testing
         #expect(problems(fast).isEmpty && text(fast).contains("power cuts"))
     }
 
-    @Test func `a damaged journal is told in its own words, with the way out`() {
+    @Test func `a damaged journal is reported with its message and advice`() {
         let damaged = folder { $0.schema = .failure(JournalError(.corrupt, "d/journal.db is damaged.")) }
         #expect(problems(damaged) == [.journal])
         #expect(text(damaged).contains("d/journal.db is damaged. `holdfast node repair`"))
@@ -116,10 +116,10 @@ import Testing
     // MARK: Configuration
 
     @Test func `an operator's variables are no node's configuration`() async {
-        let shell = await ConfigurationChecks.take(
+        let shell = await ConfigurationChecks.read(
             file: nil, data: "d", environment: ["HOLDFAST_TLS_CA": "no such file", "HOLDFAST_CONNECT": "a:1"])
         #expect(shell.findings.isEmpty && shell.data == "d")
-        let node = await ConfigurationChecks.take(
+        let node = await ConfigurationChecks.read(
             file: nil, data: nil, environment: ["HOLDFAST_DATA": "d", "HOLDFAST_LISTN": "a:1"])
         #expect(problems(node.findings) == [.configuration] && text(node.findings).contains("HOLDFAST_LISTEN"))
         #expect(node.data == "d")
@@ -132,18 +132,18 @@ import Testing
             ["HOLDFAST_TLS_CA": "a", "HOLDFAST_TLS_CERTIFICATE": "b", "HOLDFAST_TLS_KEY": "c"],
             ["HOLDFAST_HTTP": "127.0.0.1:1", "HOLDFAST_HTTP_TOKENS": "no such file"],
         ] {
-            let found = await ConfigurationChecks.take(
+            let found = await ConfigurationChecks.read(
                 file: nil, data: nil, environment: variables.merging(["HOLDFAST_DATA": "d"]) { $1 })
             #expect(problems(found.findings) == [.configuration], "\(variables)")
         }
     }
 
-    @Test func `a certificate is told of two weeks before its end`() {
+    @Test func `a certificate is reported two weeks before it expires`() {
         let day: Int64 = 86_400
         func finding(daysLeft: Int64) -> Finding? {
             CertificateChecks(
                 term: CertificateTerm(file: "node.pem", begin: 100 * day, end: 200 * day), now: (200 - daysLeft) * day
-            ).findings.first
+            ).finding
         }
         #expect(
             finding(daysLeft: 15)?.line(hasColor: false) == "ok       certificates   node.pem is valid until 1970-07-20"
@@ -181,7 +181,7 @@ import Testing
         #expect(findings.allSatisfy { $0.well && $0.advice == nil }, "\(text(findings))")
     }
 
-    @Test func `a node that is away is a problem, and what it takes along is told`() throws {
+    @Test func `an unreachable node is a problem, and the affected shards are named`() throws {
         let one = try cluster { $0.members[2].isReachable = false }
         #expect(problems(one) == [.members])
         #expect(text(one).contains("node 3 (n3)") && text(one).contains("Stop no other node"))
@@ -194,7 +194,7 @@ import Testing
         #expect(try text(cluster { $0.shards[1].owner = nil }).contains("counter/0 has no owner"))
     }
 
-    @Test func `one clock astray is named, and two nodes' are apart`() throws {
+    @Test func `a wrong clock is named; of two nodes, only the difference is`() throws {
         let third = try cluster { $0.members[2].clockAhead = 95_000 }
         #expect(
             problems(third) == [.clocks]

@@ -31,7 +31,7 @@ import Testing
     @Test func `tokens that are made and revoked at the same time are all in the file, or all out of it`() throws {
         try inFolder { folder in
             let file = TokenFile(path: folder + "/tokens.json")
-            for number in 0..<10 { try file.change(orMake: true) { $0.add("old\(number)") } }
+            for number in 0..<10 { try file.change(allowsMissing: true) { $0.add("old\(number)") } }
             let failures = Mutex<[String]>([])
             DispatchQueue.concurrentPerform(iterations: 30) { number in
                 do {
@@ -52,24 +52,26 @@ import Testing
         }
     }
 
-    @Test func `who waits for a folder's lock is told why, and gets it however long that takes`() throws {
+    @Test func `a wait for a folder's lock is reported, and has no deadline`() throws {
         try inFolder { folder in
             let other = open(folder, O_RDONLY | O_DIRECTORY)
             defer { close(other) }
             try #require(flock(other, LOCK_EX | LOCK_NB) == 0)
-            var words: [String] = []
-            func tell(_ text: String) {
-                words.append(text)
+            var messages: [String] = []
+            func report(_ text: String) {
+                messages.append(text)
                 flock(other, LOCK_UN)
             }
             #expect(
-                try FileLock.holding(folder, quietTime: .zero, tell: tell) { () throws(CommandFailure) in words.count }
+                try FileLock.holding(folder, quietTime: .zero, report: report) { () throws(CommandFailure) in
+                    messages.count
+                }
                     == 1)
-            #expect(words.first?.contains(folder) == true)
+            #expect(messages.first?.contains(folder) == true)
         }
     }
 
-    @Test func `a folder that cannot be made is told with the system's reason`() throws {
+    @Test func `a folder that cannot be made is reported with the system's reason`() throws {
         try inFolder { folder in
             try write("", folder + "/file")
             #expect {
@@ -107,8 +109,7 @@ import Testing
         }
     }
 
-    @Test func `drafts of commands that were killed stand in nobody's way and are deleted, other files are not`() throws
-    {
+    @Test func `drafts of commands that were killed are deleted, other files are not`() throws {
         try inFolder { folder in
             let path = folder + "/tokens.json"
             let ours = [
@@ -116,14 +117,14 @@ import Testing
             ]
             let others = ["tokens.json.bak", "tokens.json.old.new", "other.json.1.new", "tokens.json.new-1-2"]
             for name in ours + others { try write("", folder + "/" + name) }
-            try TokenFile(path: path).change(orMake: true) { $0.add("a") }
+            try TokenFile(path: path).change(allowsMissing: true) { $0.add("a") }
             #expect(try names(folder) == (others + ["tokens.json"]).sorted())
         }
     }
 
     // MARK: New folders
 
-    @Test func `a folder is made beside its place, or in the place if that is there`() throws {
+    @Test func `a draft is created beside its target, or inside it if that exists`() throws {
         try inFolder { folder in
             let new = try NewFolder(folder + "/a/b", for: "restore")
             try write("x", new.draft + "/journal.db")
@@ -158,22 +159,22 @@ import Testing
 
     @Test func `a draft of a command that was killed is deleted, one of a command at work is not`() throws {
         try inFolder { folder in
-            for (place, prefix) in [("/inside", "/inside/."), ("/beside", "/beside.")] {
-                if place == "/inside" {
-                    try FileManager.default.createDirectory(atPath: folder + place, withIntermediateDirectories: true)
+            for (target, prefix) in [("/inside", "/inside/."), ("/beside", "/beside.")] {
+                if target == "/inside" {
+                    try FileManager.default.createDirectory(atPath: folder + target, withIntermediateDirectories: true)
                 }
                 let stale = folder + prefix + Drafts.name(for: "restore")
                 try FileManager.default.createDirectory(atPath: stale, withIntermediateDirectories: true)
                 try write("half of a journal", stale + "/journal.db")
-                let new = try NewFolder(folder + place, for: "restore")
+                let new = try NewFolder(folder + target, for: "restore")
                 #expect(
                     !FileManager.default.fileExists(atPath: stale) && FileManager.default.fileExists(atPath: new.draft))
-                if place == "/inside" {
-                    #expect { try NewFolder(folder + place, for: "restore") } throws: {
+                if target == "/inside" {
+                    #expect { try NewFolder(folder + target, for: "restore") } throws: {
                         ($0 as? CommandFailure)?.code == "in-use"
                     }
                 } else {
-                    let second = try NewFolder(folder + place, for: "restore")
+                    let second = try NewFolder(folder + target, for: "restore")
                     #expect(FileManager.default.fileExists(atPath: new.draft))
                     second.discard()
                 }
@@ -184,7 +185,7 @@ import Testing
     }
 
     @Test(.enabled(if: geteuid() != 0, "root may write everywhere"))
-    func `a place in which nothing can be made is found before the work`() throws {
+    func `a folder that is not writable is found before the work`() throws {
         try inFolder { folder in
             try FileManager.default.createDirectory(atPath: folder + "/closed", withIntermediateDirectories: true)
             chmod(folder + "/closed", 0o500)
@@ -218,7 +219,7 @@ import Testing
         ("\(Int.max)", Int.max), ("\(Int.min)", Int.min),
     ])
     func `a whole number has one parser`(text: String, value: Int) {
-        #expect(WholeNumber(text)?.value == value)
+        #expect(WholeNumber.parse(text, as: Int.self) == value)
     }
 
     @Test(arguments: [
@@ -226,7 +227,7 @@ import Testing
         "+-5", "1e", "[1]", "NaN",
     ])
     func `what is no whole number is refused`(text: String) {
-        #expect(WholeNumber(text) == nil)
+        #expect(WholeNumber.parse(text, as: Int.self) == nil)
     }
 }
 

@@ -81,7 +81,7 @@ import Testing
         await refuses("`colour`") { _ = try await resolve("colour: 10", form: "yml") }
     }
 
-    @Test func `a variable that is no setting is told if it looks like one`() async throws {
+    @Test func `an unknown variable is reported if it resembles a setting`() async throws {
         let stray = try await resolve(
             environment: [
                 "HOLDFAST_LISTNE": "a", "HOLDFAST_PORT": "1", "HOLDFAST_CONNECT": "a:1", "HOLDFAST_TLS_CERT": "x",
@@ -96,12 +96,12 @@ import Testing
         #"{"data": "a", "data": "b"}"#,
         #"{"shards": "three"}"#, #"{"shards": 1.5}"#, #"{"seeds": "a:1"}"#, #"{"seeds": [1]}"#, #"{"insecure": "yes"}"#,
     ])
-    func `what makes no sense is refused with its place`(_ json: String) async {
+    func `invalid JSON settings are refused, naming the file`(_ json: String) async {
         await refuses("the configuration file") { _ = try await settings(json) }
     }
 
     @Test(arguments: ["- a", "a: b: c", "data: {a: b}", "shards: many", "data: [", "just text"])
-    func `what is no YAML of settings is refused with its place`(_ yaml: String) async {
+    func `invalid YAML settings are refused, naming the file`(_ yaml: String) async {
         await refuses("the configuration file") { _ = try await resolve(yaml, form: "yaml") }
     }
 
@@ -130,7 +130,7 @@ import Testing
         #expect { try settings.check() } throws: { ($0 as? CommandFailure)?.kind == .usage }
     }
 
-    @Test func `a secret in the place of a file's name is neither taken nor shown`() async throws {
+    @Test func `a secret instead of a file's name is neither accepted nor shown`() async throws {
         let key = "-----BEGIN PRIVATE KEY-----\nMIGH\n-----END PRIVATE KEY-----"
         let settings = try await resolve(environment: ["HOLDFAST_TLS_KEY": key], "--data", "d").settings
         #expect(ResolvedSettings.shown(settings.tlsKey!) == "(hidden)")
@@ -170,10 +170,10 @@ import Testing
         }
     }
 
-    @Test func `every setting has its own place in every source`() throws {
+    @Test func `every setting has its own variable`() throws {
         #expect(Set(Setting.all.map(\.variable)).count == Setting.all.count)
         let timeout = try #require(Setting.all.first { $0.key == "election-timeout-milliseconds" })
         #expect(timeout.variable == "HOLDFAST_ELECTION_TIMEOUT_MILLISECONDS")
-        #expect(timeout.usual == "600")
+        #expect(timeout.defaultText == "600")
     }
 }

@@ -8,8 +8,8 @@ import Testing
         var keys = KeyReader()
         var line = EditedLine(history: history, words: ["get", "events", "exit", "members"])
         for byte in bytes.utf8 {
-            guard let key = keys.take(byte) else { continue }
-            switch line.take(key) {
+            guard let key = keys.feed(byte) else { continue }
+            switch line.handle(key) {
             case .editing, .clear: continue
             case .line(let text): return text + "⏎"
             case .cancelled: return "^C"
@@ -59,11 +59,11 @@ import Testing
     @Test func `a key that is not known, and broken UTF-8, change nothing`() {
         #expect(type("a\u{1B}[15~b") == "ab|")
         var keys = KeyReader()
-        for byte: UInt8 in [0xFF, 0xFE, 0xFF, 0xFE] { #expect(keys.take(byte) == nil) }
-        #expect(keys.take(UInt8(ascii: "a")) == .character("a"))
+        for byte: UInt8 in [0xFF, 0xFE, 0xFF, 0xFE] { #expect(keys.feed(byte) == nil) }
+        #expect(keys.feed(UInt8(ascii: "a")) == .character("a"))
     }
 
-    @Test func `words are told apart by blanks, but for those in quotes`() throws {
+    @Test func `words are split at blanks outside quotes`() throws {
         #expect(try ShellInterpreter.words("  get   alice ") == ["get", "alice"])
         #expect(try ShellInterpreter.words(#"get "two words" "a\"b" """#) == ["get", "two words", "a\"b", ""])
         #expect(throws: CommandFailure.self) { try ShellInterpreter.words(#"get "open"#) }

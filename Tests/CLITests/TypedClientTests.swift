@@ -45,30 +45,6 @@ import Testing
 
     private let client = TypedClient(program: "no \"program\"\n", kinds: [None.self, Request.self])
 
-    /// Nil where the tool is not installed.
-    private func run(_ tool: String, _ arguments: [String], on source: String, ending: String) throws -> (
-        code: Int32, output: String
-    )? {
-        guard
-            let path = ["/usr/bin/", "/usr/local/bin/", "/opt/homebrew/bin/"].map({ $0 + tool }).first(where: {
-                access($0, X_OK) == 0
-            })
-        else { return nil }
-        let file = NSTemporaryDirectory() + "/holdfast-\(UUID().uuidString)" + ending
-        try source.write(toFile: file, atomically: true, encoding: .utf8)
-        defer { try? FileManager.default.removeItem(atPath: file) }
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: path)
-        process.arguments = arguments + [file]
-        let pipe = Pipe()
-        process.standardOutput = pipe
-        process.standardError = pipe
-        try process.run()
-        let output = pipe.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        return (process.terminationStatus, String(decoding: output, as: UTF8.self))
-    }
-
     @Test func `names that Python cannot have are changed, and stay what they are for the node`() throws {
         let source = client.source(in: .python)
         let lines = [
@@ -78,7 +54,7 @@ import Testing
         for line in lines { #expect(source.contains(line), "\(line)") }
         let use =
             "\nclient = Client('http://localhost')\nprint(client.none('a').import_.__name__, NoneImport.__required_keys__ == {'from', 'a \"kind\"'})\n"
-        guard let result = try run("python3", ["-B"], on: source + use, ending: ".py") else { return }
+        guard let result = try runTool("python3", ["-B"], on: source + use, ending: ".py") else { return }
         #expect(result.code == 0 && result.output == "import_ True\n", "\(result.output)")
     }
 
@@ -90,7 +66,8 @@ import Testing
             "class Request_ extends",
         ]
         for line in lines { #expect(source.contains(line), "\(line)") }
-        guard let result = try run("tsc", ["--strict", "--target", "es2022", "--noEmit"], on: source, ending: ".ts")
+        guard
+            let result = try runTool("tsc", ["--strict", "--target", "es2022", "--noEmit"], on: source, ending: ".ts")
         else { return }
         #expect(result.code == 0, "\(result.output)")
     }

@@ -52,18 +52,19 @@ public struct HoldfastProgram: Sendable {
     ) {
         precondition(!kinds.isEmpty, "a program without kinds has nothing to run")
         precondition(name != Program.builtIn.name, "“\(name)” is the name of the program that runs counters")
-        program = Program(
-            name: name, kinds: kinds, effects: effects, readModels: readModels, services: services, configure: configure
-        )
+        program = Program(name: name, kinds: kinds)
+        program.effects = effects
+        program.readModels = readModels
         program.routes = routes
+        program.services = services
+        program.configure = configure
     }
 
-    /// The same with commands of its own. For the examples' demo and crash test; not API, as the parser of commands
-    /// would be too.
+    /// Adds the examples' demo and crash test. Not public, as that would make ArgumentParser part of the API.
     package func with(_ commands: [any ProgramCommand.Type]) -> HoldfastProgram {
-        var whole = self
-        whole.program.commands = commands
-        return whole
+        var copy = self
+        copy.program.commands = commands
+        return copy
     }
 
     /// Runs the command that the process's arguments name, and ends the process with its exit code.

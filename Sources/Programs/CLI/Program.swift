@@ -8,35 +8,24 @@ package import ServiceLifecycle
 
 /// A program with Holdfast's commands: `holdfast` itself, or an application's own.
 package struct Program: Sendable {
-    /// The program's name.
     package var name: String
     /// The kinds that its nodes run.
     package var kinds: [any Entity.Type]
     /// The handlers of its entities' effects.
-    package var effects: EffectHandlers
-    /// Its read models.
+    package var effects = EffectHandlers()
     package var readModels: (any ReadModelSet)?
     /// Services that run beside its node while that serves.
-    package var services: @Sendable (Node) async throws -> [any Service]
+    package var services: @Sendable (Node) async throws -> [any Service] = { _ in [] }
     /// Its own HTTP operations.
     package var routes: [HTTPRoute] = []
     /// Additional commands.
     package var commands: [any ProgramCommand.Type] = []
     /// Changes the configuration from options and variables.
-    package var configure: @Sendable (inout NodeConfiguration) -> Void
+    package var configure: @Sendable (inout NodeConfiguration) -> Void = { _ in }
 
-    package init(
-        name: String, kinds: [any Entity.Type], effects: EffectHandlers = EffectHandlers(),
-        readModels: (any ReadModelSet)? = nil,
-        services: @escaping @Sendable (Node) async throws -> [any Service] = { _ in [] },
-        configure: @escaping @Sendable (inout NodeConfiguration) -> Void = { _ in }
-    ) {
+    package init(name: String, kinds: [any Entity.Type]) {
         self.name = name
         self.kinds = kinds
-        self.effects = effects
-        self.readModels = readModels
-        self.services = services
-        self.configure = configure
     }
 
     func allServices(of node: Node) async throws -> [any Service] {

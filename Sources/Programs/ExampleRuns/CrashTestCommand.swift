@@ -25,7 +25,7 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp("Which faults. Default: kill,killall.", valueName: "kill,killall,pause,…|all"),
         transform: Self.parse)
-    var faults: Faults = Faults(list: [.kill, .killAll])
+    var faults: [CrashFault] = [.kill, .killAll]
 
     @Option(help: ArgumentHelp("The seed for the faults. Default: a random one.", valueName: "n"))
     var seed: UInt64?
@@ -36,23 +36,20 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON: one object. Errors too, on standard error.")
     var json = false
 
-    struct Faults { var list: [CrashFault] }
-
-    private static func parse(_ text: String) throws -> Faults {
-        if text == "all" { return Faults(list: CrashFault.allCases) }
-        return Faults(
-            list: try text.split(separator: ",").map { name in
-                guard let fault = CrashFault.allCases.first(where: { $0.description == name }) else {
-                    throw ValidationError("there is no fault “\(name)”.")
-                }
-                return fault
-            })
+    private static func parse(_ text: String) throws -> [CrashFault] {
+        if text == "all" { return CrashFault.allCases }
+        return try text.split(separator: ",").map { name in
+            guard let fault = CrashFault.allCases.first(where: { $0.description == name }) else {
+                throw ValidationError("there is no fault “\(name)”.")
+            }
+            return fault
+        }
     }
 
     func validate() throws {
         guard (1...86_400).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 86400.") }
         guard (1...10_000).contains(callers) else { throw ValidationError("--callers must be from 1 to 10000.") }
-        guard !faults.list.isEmpty else { throw ValidationError("--faults must name at least one fault.") }
+        guard !faults.isEmpty else { throw ValidationError("--faults must name at least one fault.") }
     }
 
     func run() async throws {
@@ -61,19 +58,19 @@ struct CrashTestCommand: AsyncParsableCommand {
         let summary: CrashTestSummary
         do {
             summary = try await workload.crashTest(
-                program: ownExecutable(), for: .seconds(seconds), faults: faults.list, callers: callers, seed: seed
+                program: ownExecutable(), for: .seconds(seconds), faults: faults, callers: callers, seed: seed
             ) {
                 StandardError.line($0)
             }
         } catch let failure as CrashTestFailure {
             throw CommandFailure(.journal, "crash-test-failed", failure.description)
         }
-        let result = Result(summary, book.withLock { $0 })
+        let result = Report(summary, book.withLock { $0 })
         if json { StandardOutput.json(result) } else { for line in result.lines { StandardOutput.line(line) } }
     }
 
     /// What `--json` prints.
-    private struct Result: Encodable {
+    private struct Report: Encodable {
         var seed: UInt64
         var faults: [String: Int]
         var replies: Int

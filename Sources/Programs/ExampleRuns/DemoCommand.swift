@@ -18,20 +18,13 @@ struct DemoCommand: AsyncParsableCommand {
     func run() async throws {
         let folder = try TemporaryFolder("holdfast-examples-demo")
         defer { folder.delete() }
-        try await Demo(output: StepOutput(isJSON: output.json)).run(in: folder.path)
+        try await DemoNodes.run(in: folder.path) { try await play($0) }
     }
-}
-
-/// Messages and timers on three real processes: money reaches another node although the sender's is killed, and an
-/// order expires although all nodes were down at that time.
-private struct Demo: Sendable {
-    let output: StepOutput
 
     /// Long enough to stop three nodes before the order expires.
     private static let timeToPay = Duration.seconds(5)
 
-    func run(in folder: String) async throws { try await DemoNodes.run(in: folder, play) }
-
+    /// Money reaches another node although the sender's is killed, and an order expires while all nodes are down.
     private func play(_ nodes: DemoNodes) async throws {
         let cluster = try await nodes.formCluster(of: 3)
         output.heading("Three nodes, each the owner of some accounts", isFirst: true)
@@ -39,7 +32,7 @@ private struct Demo: Sendable {
         output.heading("The killed node is back")
         try await nodes.restart()
         try await nodes.waitUntilSettled(cluster)
-        output.show("  every shard has three replicas again", StepReport(step: "settled"))
+        output.step("  every shard has three replicas again", StepReport(step: "settled"))
         try await letExpire(cluster, nodes)
         await cluster.close()
     }
@@ -48,11 +41,11 @@ private struct Demo: Sendable {
 
     private func moveMoney(_ cluster: Cluster, _ nodes: DemoNodes) async throws {
         let accounts = try await cluster.entities(BankAccount.self)
-        let (sender, receiver, id) = try await apart(cluster)
+        let (sender, receiver, id) = try await twoOwners(cluster)
         _ = try await accounts["alice"].send(BankAccount.Deposit(cents: 500))
         for (name, owner) in [("alice", sender), (id, receiver)] {
             let cents = try await accounts[name].ask(BankAccount.Balance())
-            output.show(
+            output.step(
                 "  \(name) has \(cents) cents, on node \(owner.node) (\(owner.shard))",
                 StepReport(step: "balance", entity: name, cents: cents, node: owner.node))
         }
@@ -62,11 +55,11 @@ private struct Demo: Sendable {
             let left = try await accounts["alice"].send(BankAccount.Transfer(to: id, cents: 20)).reply
             // At once, while the message may not have been sent.
             let killed = number == 3 ? try await nodes.kill(sender.name) : nil
-            output.show(
+            output.step(
                 "  [alice → \(id)] 20 cents; alice has \(left)",
                 StepReport(step: "transfer", entity: "alice", to: id, cents: 20))
             if let killed {
-                output.show(
+                output.step(
                     "  node \(sender.node) owns alice: kill -9 \(killed)",
                     StepReport(step: "killed", node: sender.node, process: killed))
             }
@@ -76,7 +69,7 @@ private struct Demo: Sendable {
         let alice = try await accounts["alice"].state(until: DemoNodes.timeLimit) { $0.inFlight == 0 }
         let other = try await accounts[id].state().state
         for (name, account) in [("alice", alice), (id, other)] {
-            output.show(
+            output.step(
                 "  \(name): \(account.balance)", StepReport(step: "balance", entity: name, cents: account.balance))
         }
         guard alice.balance == 400, other.balance == 100 else {
@@ -87,7 +80,7 @@ private struct Demo: Sendable {
     }
 
     /// Alice's owner, and an account that another node owns.
-    private func apart(_ cluster: Cluster) async throws -> (sender: ShardOwner, receiver: ShardOwner, id: String) {
+    private func twoOwners(_ cluster: Cluster) async throws -> (sender: ShardOwner, receiver: ShardOwner, id: String) {
         let end = ContinuousClock.now + DemoNodes.timeLimit
         repeat {
             let sender = try await cluster.owner(of: "alice", BankAccount.self)
@@ -110,7 +103,7 @@ private struct Demo: Sendable {
         let total = try await orders["o-1"].send(Order.Place(items: items, expiresAfterMilliseconds: milliseconds))
             .reply
         let due = ContinuousClock.now + Self.timeToPay
-        output.show(
+        output.step(
             "  o-1: \(total) cents, to be paid within \(milliseconds) ms",
             StepReport(step: "placed", entity: "o-1", cents: total))
         await nodes.stop()
@@ -118,11 +111,11 @@ private struct Demo: Sendable {
             throw ChildError(
                 "the nodes took longer than \(Self.timeToPay) to stop: this machine is too busy for the demo")
         }
-        output.show("  all three nodes have stopped", StepReport(step: "stopped"))
+        output.step("  all three nodes have stopped", StepReport(step: "stopped"))
         try await Task.sleep(until: due + .milliseconds(200))
-        output.show("  its deadline has passed while no node was running", StepReport(step: "due"))
+        output.step("  its deadline has passed while no node was running", StepReport(step: "due"))
         try await nodes.restart()
-        output.show("  all three nodes run again", StepReport(step: "restarted"))
+        output.step("  all three nodes run again", StepReport(step: "restarted"))
 
         output.heading("It has expired, once")
         _ = try await orders["o-1"].state(until: DemoNodes.timeLimit) { $0.status != .placed }
@@ -132,7 +125,7 @@ private struct Demo: Sendable {
         var happened: [String] = []
         for try await change in orders.changes() {
             happened.append(change.event.name)
-            output.show(
+            output.step(
                 "  revision \(change.revision): \(change.event.name)",
                 StepReport(step: "event", entity: "o-1", event: change.event.name))
             if change.revision >= revision { break }

@@ -12,11 +12,11 @@ struct ShopBook: Sendable {
     init() {}
 
     init(_ history: CommittedHistory) throws {
-        try followMoney(history)
-        try followOrders(history)
+        try checkMoney(history)
+        try checkOrders(history)
     }
 
-    // MARK: What callers do
+    // MARK: Workload
 
     /// - Parameter keep: called with the totals at the end.
     static func workload(keep: @escaping @Sendable (ShopBook) -> Void = { _ in }) -> MixedWorkload {
@@ -62,22 +62,22 @@ struct ShopBook: Sendable {
         return workload
     }
 
-    // MARK: What must come of it
+    // MARK: Checks
 
     private struct Amount: Hashable {
         var to: String
         var cents: Int64
     }
 
-    private mutating func followMoney(_ history: CommittedHistory) throws {
+    private mutating func checkMoney(_ history: CommittedHistory) throws {
         var paidIn: Int64 = 0
         // How often each amount was sent to an account, accepted there, and reported as arrived.
-        var (sent, taken): ([Amount: Int], [Amount: Int]) = ([:], [:])
+        var (sent, accepted): ([Amount: Int], [Amount: Int]) = ([:], [:])
         var arrived: [Int64: Int] = [:]
         for change in try history.events(of: BankAccount.self) {
             switch change.event {
             case .deposited(let cents) where change.isOwn:
-                taken[Amount(to: change.id, cents: cents), default: 0] += 1
+                accepted[Amount(to: change.id, cents: cents), default: 0] += 1
                 arrived[cents, default: 0] -= 1
             case .deposited(let cents): paidIn += cents
             case .withdrawn(let cents): paidIn -= cents
@@ -89,7 +89,7 @@ struct ShopBook: Sendable {
             case .closed: break
             }
         }
-        for (amount, count) in taken where count > sent[amount, default: 0] {
+        for (amount, count) in accepted where count > sent[amount, default: 0] {
             problems.append(
                 "\(amount.to) took \(amount.cents) cents \(count) times; they were sent "
                     + "\(sent[amount, default: 0]) times")
@@ -108,7 +108,7 @@ struct ShopBook: Sendable {
         }
     }
 
-    private mutating func followOrders(_ history: CommittedHistory) throws {
+    private mutating func checkOrders(_ history: CommittedHistory) throws {
         var ends: [String: Int] = [:]
         for change in try history.events(of: Order.self) {
             switch change.event {

@@ -37,8 +37,7 @@ struct CertificatesAuthority: ParsableCommand {
         commandName: "ca", abstract: "Create a certificate authority: ca.pem and its key, ca.key.",
         discussion: "Replacing the CA invalidates all certificates that it has issued.")
 
-    @Option(
-        help: ArgumentHelp("How long it is valid. Default: 3650.", valueName: "days"), transform: WholeNumber.option)
+    @Option(number: "How long it is valid. Default: 3650.", valueName: "days")
     var days = 3_650
 
     @Option(help: ArgumentHelp("The CA's name.", valueName: "name"))
@@ -62,7 +61,7 @@ struct CertificatesNode: ParsableCommand {
     @Option(help: ArgumentHelp("The host of --advertise or --listen. May be given several times.", valueName: "host"))
     var host: [String]
 
-    @Option(help: ArgumentHelp("How long it is valid. Default: 365.", valueName: "days"), transform: WholeNumber.option)
+    @Option(number: "How long it is valid. Default: 365.", valueName: "days")
     var days = 365
 
     @OptionGroup var options: CertificateOptions
@@ -81,7 +80,7 @@ struct CertificatesClient: ParsableCommand {
     @Argument(help: "The name of the files.")
     var name: String
 
-    @Option(help: ArgumentHelp("How long it is valid. Default: 365.", valueName: "days"), transform: WholeNumber.option)
+    @Option(number: "How long it is valid. Default: 365.", valueName: "days")
     var days = 365
 
     @OptionGroup var options: CertificateOptions

@@ -33,7 +33,7 @@ struct ClusterBackup: AsyncParsableCommand {
         let shards = counted(manifest.shards.count, "shard")
         let entries = counted(manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }, "entry", "entries")
         output.show(
-            Taken(manifest),
+            BackupReport(manifest),
             text: "\(to): \(shards) of cluster \(manifest.cluster) with \(entries), verified; commands paused for "
                 + "\(manifest.heldMilliseconds) ms",
             "Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
@@ -44,8 +44,8 @@ struct ClusterBackup: AsyncParsableCommand {
     {
         let folder = try NewFolder(path, for: "backup")
         defer { folder.discard() }
-        let copying = ProgressBar("copying", .count("entries"), isQuiet: isQuiet)
-        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: isQuiet)
+        let copying = ProgressBar("copying", isQuiet: isQuiet)
+        let verifying = ProgressBar("verifying", isQuiet: isQuiet)
         defer { verifying.end() }
         do {
             let manifest = try await cluster.withCluster {
@@ -61,8 +61,8 @@ struct ClusterBackup: AsyncParsableCommand {
         }
     }
 
-    /// The manifest for the command's output; the file has keys of its own.
-    private struct Taken: Encodable {
+    /// The manifest as `--json` prints it, which has other keys than the file.
+    private struct BackupReport: Encodable {
         var cluster: String
         var takenAt: String
         var heldMilliseconds: Int64
@@ -97,7 +97,7 @@ struct JournalBackup: ParsableCommand {
         let reader = try JournalReader(directory: journal.data)
         defer { reader.close() }
         let copying = ProgressBar("copying", .bytes, isQuiet: output.json)
-        let verifying = ProgressBar("verifying", .count("entries"), isQuiet: output.json)
+        let verifying = ProgressBar("verifying", isQuiet: output.json)
         defer { verifying.end() }
         let total = try reader.rowCountMax()
         // Keeps a link, and creates the file that it points to.
@@ -161,9 +161,7 @@ struct JournalRestore: ParsableCommand {
 
     @OptionGroup var output: OutputOptions
 
-    func run() throws {
-        try NewFolder(data, for: "restore").fill(restore)
-    }
+    func run() throws { try NewFolder(data, for: "restore").fill(restore) }
 
     private func restore(to folder: NewFolder) throws {
         let source = try BackupSource(from)
@@ -179,7 +177,7 @@ struct JournalRestore: ParsableCommand {
         var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list))
         if !partial {
             try restoration.requireAllShards(
-                otherwise: "Restore the backup of a node that held them all, or give --partial to start them empty.")
+                otherwise: "Restore the backup of a node that had them all, or give --partial to start them empty.")
         }
         if dryRun { return show(restoration.summary) }
         // Printed before anything is removed, so that the user can still stop the command.
@@ -239,17 +237,16 @@ struct JournalRestore: ParsableCommand {
     }
 }
 
-/// Lowers this process's priority, above all for the node whose journal it reads.
+/// Lowers this process's priority, so that it does not slow the node whose journal it reads.
 enum ProcessPriority {
-    /// From now on other processes come first. On a busy machine this one still gets about a tenth of their time.
+    /// On a busy machine the process then gets about a tenth of the time of others.
     ///
     /// On Linux each thread has its own priority. The idle class (SCHED_IDLE) would disturb less, but never end on a
-    /// machine that is always busy. Do not use it while holding something that a node waits for.
+    /// machine that is always busy. Do not call it while a node waits for this process.
     static func lower() {
         #if os(Linux)
             // Threads started from these inherit the priority.
-            let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/task")) ?? []
-            for thread in threads.compactMap(id_t.init) {
+            for thread in Paths.entries(in: "/proc/self/task").compactMap(id_t.init) {
                 setpriority(__priority_which_t(PRIO_PROCESS.rawValue), thread, niceness)
             }
         #else

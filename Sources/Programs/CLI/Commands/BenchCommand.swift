@@ -19,20 +19,16 @@ struct BenchCommand: AsyncParsableCommand {
               bench --kind account --command transfer --payload '{"to":"\(BenchWork.other)","cents":1}'
             """)
 
-    @Option(help: ArgumentHelp("Concurrent requests. Default: 256.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "Concurrent requests. Default: 256.", in: 1...100_000)
     var callers = 256
 
-    @Option(
-        help: ArgumentHelp("Entities: bench-0, bench-1 and so on. Default: 1000.", valueName: "n"),
-        transform: WholeNumber.option)
+    @Option(number: "Entities: bench-0, bench-1 and so on. Default: 1000.", in: 1...10_000_000)
     var entities = 1_000
 
     @Option(help: "How long to run.")
     var seconds = Seconds(10)
 
-    @Option(
-        help: ArgumentHelp("The percentage of linearizable reads. Default: 0.", valueName: "percent"),
-        transform: WholeNumber.option)
+    @Option(number: "The percentage of linearizable reads. Default: 0.", valueName: "percent", in: 0...100)
     var reads = 0
 
     @Flag(help: "Use each entity once, in order, and then stop.")
@@ -51,13 +47,6 @@ struct BenchCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard (1...100_000).contains(callers) else { throw ValidationError("--callers must be from 1 to 100000.") }
-        guard (1...10_000_000).contains(entities) else {
-            throw ValidationError("--entities must be from 1 to 10000000.")
-        }
-        guard (0...100).contains(reads) else {
-            throw ValidationError("--reads must be from 0 to 100.")
-        }
         let kinds = Program.current.kinds.map { $0.kind }
         guard kind != Counter.kind || kinds.contains(kind) else {
             throw ValidationError(
@@ -73,15 +62,11 @@ struct BenchCommand: AsyncParsableCommand {
             try await cluster.checkThatItHas(kind)
             let load = BenchLoad(
                 cluster: cluster, work: BenchWork(kind: kind, name: command, payload: payload), callers: callers,
-                entities: BenchEntities(count: entities, takesEachOnce: once),
+                entities: BenchEntities(count: entities, usesEachOnce: once),
                 duration: seconds.duration, reads: reads, requestTimeout: self.cluster.limit)
             return await load.run(progress: StandardError.isTerminal || !output.json)
         }
-        if output.json {
-            StandardOutput.json(result)
-        } else {
-            result.table.print()
-        }
+        output.show([result], table: result.table)
         guard result.operations > 0 else {
             throw CommandFailure(
                 .unavailable, "unavailable",
@@ -116,7 +101,7 @@ private struct BenchLoad: Sendable {
             }
             group.cancelAll()
         }
-        return BenchResult(tally.take().total, elapsed: clock.now - start)
+        return BenchResult(tally.collect().total, elapsed: clock.now - start)
     }
 
     private func call(_ tally: BenchTally, until end: ContinuousClock.Instant) async {
@@ -164,7 +149,7 @@ private struct BenchLoad: Sendable {
         while start + .seconds(second) <= end {
             guard (try? await clock.sleep(until: start + .seconds(second))) != nil else { return }
             let now = clock.now
-            StandardError.line("\(second) s: " + BenchResult(tally.take().recent, elapsed: now - last).progressLine)
+            StandardError.line("\(second) s: " + BenchResult(tally.collect().recent, elapsed: now - last).progressLine)
             last = now
             second += 1
         }
@@ -200,10 +185,10 @@ final class BenchWork: Sendable {
         let (other, number) = (other(), String(sent.add(1, ordering: .relaxed).newValue))
         var payload: [UInt8] = []
         payload.reserveCapacity(64)
-        for (place, part) in parts.enumerated() {
-            if place > 0 { payload += other }
-            for (place, text) in part.enumerated() {
-                if place > 0 { payload += number.utf8 }
+        for (index, part) in parts.enumerated() {
+            if index > 0 { payload += other }
+            for (index, text) in part.enumerated() {
+                if index > 0 { payload += number.utf8 }
                 payload += text
             }
         }
@@ -214,23 +199,23 @@ final class BenchWork: Sendable {
 /// The entities of a load: `bench-0`, `bench-1` and so on.
 private final class BenchEntities: Sendable {
     private let count: Int
-    private let takesEachOnce: Bool
-    private let taken = Atomic(0)
+    private let usesEachOnce: Bool
+    private let used = Atomic(0)
     /// Precomputed, up to a limit.
     private let names: [[UInt8]]
     private static let namesMax = 100_000
 
-    /// - Parameter takesEachOnce: use each once, in order, instead of random ones.
-    init(count: Int, takesEachOnce: Bool) {
+    /// - Parameter usesEachOnce: use each once, in order, instead of random ones.
+    init(count: Int, usesEachOnce: Bool) {
         self.count = count
-        self.takesEachOnce = takesEachOnce
+        self.usesEachOnce = usesEachOnce
         names = (0..<min(count, Self.namesMax)).map(Self.name)
     }
 
     /// The number of the next request's entity; nil if all have been used.
     func next(_ generator: inout RandomGenerator) -> Int? {
-        guard takesEachOnce else { return Int.random(in: 0..<count, using: &generator) }
-        let number = taken.add(1, ordering: .relaxed).oldValue
+        guard usesEachOnce else { return Int.random(in: 0..<count, using: &generator) }
+        let number = used.add(1, ordering: .relaxed).oldValue
         return number < count ? number : nil
     }
 
@@ -265,7 +250,7 @@ private final class BenchTally: Sendable {
     func failed(_ code: String) { state.withLock { $0.recent.errors[code, default: 0] += 1 } }
 
     /// All results, and those since the last call.
-    func take() -> (total: Counts, recent: Counts) {
+    func collect() -> (total: Counts, recent: Counts) {
         state.withLock { state in
             let recent = exchange(&state.recent, with: Counts())
             state.total.latencies.add(recent.latencies)

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-struct ClientCommand: ParsableCommand, ShowingCommand {
+struct ClientCommand: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "client",
         abstract: "Print a typed client of this program's entities in another language.",

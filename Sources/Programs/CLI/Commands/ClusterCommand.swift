@@ -280,6 +280,27 @@ struct ClusterErasures: AsyncParsableCommand {
     }
 }
 
+struct ClusterLog: AsyncParsableCommand, ShowingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "log",
+        abstract: "List what operators did, oldest first.",
+        discussion: """
+            CALLER is the name in the certificate or token. SOURCE is `http`, `--heal`, or the user and host that \
+            the command line stated. The cluster keeps \(DirectoryState.actsMax) acts, without entities' ids.
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let acts = try await cluster.withCluster { try await $0.acts(timeout: cluster.limit) }.map(ActDocument.init)
+        var table = TextTable(
+            ("TIME", .left), ("CALLER", .left), ("SOURCE", .left), ("ACTION", .left), ("SUBJECT", .left))
+        for act in acts { table.add(act.time, act.caller ?? "-", act.source, act.action, act.subject) }
+        output.show(acts, table: table)
+    }
+}
+
 /// The output for people.
 extension ClusterOverview {
     func print() {

@@ -31,8 +31,7 @@ struct ConsumerList: AsyncParsableCommand, ShowingCommand {
         for consumer in consumers {
             table.add(
                 consumer.name, consumer.kind, consumer.behind.map(String.init) ?? "of another history",
-                consumer.acknowledgedAt ?? "never",
-                consumer.reader ?? "-")
+                consumer.acknowledgedAt ?? "never", consumer.reader ?? "-")
         }
         output.show(consumers, table: table)
     }

@@ -24,38 +24,30 @@ struct DemoCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        if let folder, let content = try? FileManager.default.contentsOfDirectory(atPath: folder), !content.isEmpty {
+        if let folder, !Paths.entries(in: folder).isEmpty {
             throw ValidationError("\(folder) is not empty; the demo needs an empty folder.")
         }
     }
 
     func run() async throws {
-        let place =
+        let path =
             folder
             ?? FileManager.default.temporaryDirectory.appendingPathComponent(
                 "holdfast-demo-\(UUID().uuidString.prefix(8).lowercased())"
             ).path
-        try DurableFile.makeFolder(place, otherwise: "Name another one with --folder.")
-        try await Demo(folder: place, output: StepOutput(isJSON: output.json)).run()
+        try DurableFile.makeFolder(path, otherwise: "Name another one with --folder.")
+        try await DemoNodes.run(in: path) { try await play($0, in: path) }
     }
-}
-
-/// A demonstration with real processes: two nodes count, a third joins, the owner of alice is killed, and nothing is
-/// lost.
-private struct Demo: Sendable {
-    let folder: String
-    let output: StepOutput
 
     private static let increments: [(id: String, by: Int64)] = [
         ("alice", 10), ("alice", 5), ("bob", 100), ("carol", 42),
     ]
 
-    func run() async throws { try await DemoNodes.run(in: folder, play) }
-
-    private func play(_ nodes: DemoNodes) async throws {
+    /// Two nodes count, a third joins, the owner of alice is killed, and nothing is lost.
+    private func play(_ nodes: DemoNodes, in folder: String) async throws {
         let cluster = try await nodes.formCluster(of: 2)
         let counters = try await cluster.entities(Counter.self)
-        output.show("── Cluster formed (2 nodes) ──", StepReport(step: "formed", nodes: 2))
+        output.step("── Cluster formed (2 nodes) ──", StepReport(step: "formed", nodes: 2))
 
         output.heading("Sending increments")
         for (id, by) in Self.increments { try await increment(counters, id, by) }
@@ -68,7 +60,7 @@ private struct Demo: Sendable {
         try await nodes.start()
         try await nodes.waitUntilSettled(cluster)
         let joining = Self.milliseconds(clock.now - start)
-        output.show(
+        output.step(
             "  node 3 has joined, and every shard has three replicas, after \(joining) ms",
             StepReport(step: "joined", node: 3, milliseconds: joining))
 
@@ -77,7 +69,7 @@ private struct Demo: Sendable {
         let killed = clock.now
         _ = try await counters["alice"].ask(Counter.Balance())
         let recovery = Self.milliseconds(clock.now - killed)
-        output.show("  alice answers again after \(recovery) ms", StepReport(step: "recovered", milliseconds: recovery))
+        output.step("  alice answers again after \(recovery) ms", StepReport(step: "recovered", milliseconds: recovery))
 
         output.heading("Querying balances again")
         let after = try await balances(counters)
@@ -92,12 +84,12 @@ private struct Demo: Sendable {
         await nodes.stop()
         output.heading("What a journal holds")
         let path = "\(folder)/\(owner.name)/journal.db"
-        output.show("  sqlite3 -readonly \(path) 'SELECT * FROM events'", StepReport(step: "journal", path: path))
+        output.step("  sqlite3 -readonly \(path) 'SELECT * FROM events'", StepReport(step: "journal", path: path))
     }
 
     private func increment(_ counters: EntityCollection<Counter>, _ id: String, _ by: Int64) async throws {
         let value = try await counters[id].send(Counter.Increment(by: by)).reply
-        output.show(
+        output.step(
             "  [\(id)] \(value - by) + \(by) = \(value)",
             StepReport(step: "increment", entity: id, by: by, value: value))
     }
@@ -106,7 +98,7 @@ private struct Demo: Sendable {
         var balances: [Int64] = []
         for id in ["alice", "bob", "carol"] {
             let balance = try await counters[id].ask(Counter.Balance())
-            output.show("  \(id): \(balance)", StepReport(step: "balance", entity: id, value: balance))
+            output.step("  \(id): \(balance)", StepReport(step: "balance", entity: id, value: balance))
             balances.append(balance)
         }
         return balances
@@ -115,7 +107,7 @@ private struct Demo: Sendable {
     private func killOwner(of id: String, _ cluster: Cluster, _ nodes: DemoNodes) async throws {
         let owner = try await cluster.owner(of: id, Counter.self)
         let process = try await nodes.kill(owner.name)
-        output.show(
+        output.step(
             "  node \(owner.node) owns \(id) (\(owner.shard)): kill -9 \(process)",
             StepReport(step: "killed", node: owner.node, process: process, shard: owner.shard))
     }
@@ -188,7 +180,7 @@ package actor DemoNodes {
         try await node.waitUntilReady()
     }
 
-    /// `kill -9`; returns the process's number once it is gone.
+    /// `kill -9`; returns the process id once it has exited.
     package func kill(_ name: String) async throws -> Int32 {
         guard let node = nodes.first(where: { $0.launch.name == name }) else {
             throw ChildError("there is no node \(name) to kill")
@@ -199,12 +191,7 @@ package actor DemoNodes {
     }
 
     /// Ends every running node.
-    package func stop() async {
-        let living = nodes.filter { $0.process.exit == nil }
-        await withTaskGroup(of: Void.self) { group in
-            for node in living { group.addTask { await node.stop() } }
-        }
-    }
+    package func stop() async { await nodes.stopAll() }
 
     /// Starts every stopped node with its old folder and address, and waits until all serve.
     package func restart() async throws {
@@ -212,6 +199,15 @@ package actor DemoNodes {
             nodes[position] = try ChildNode.start(nodes[position].launch)
         }
         for node in nodes { try await node.waitUntilReady() }
+    }
+}
+
+extension [ChildNode] {
+    /// Stops the running nodes concurrently.
+    func stopAll() async {
+        await withTaskGroup(of: Void.self) { group in
+            for node in self where node.process.exit == nil { group.addTask { await node.stop() } }
+        }
     }
 }
 

@@ -15,7 +15,7 @@ struct DevCommand: AsyncParsableCommand {
 
     private static let nodesMax = 9
 
-    @Option(help: "How many nodes, 1 to \(nodesMax).", transform: WholeNumber.option)
+    @Option(number: "How many nodes, 1 to \(nodesMax).", valueName: "nodes", in: 1...nodesMax)
     var nodes = 3
 
     @Option(
@@ -24,18 +24,11 @@ struct DevCommand: AsyncParsableCommand {
     var data: String?
 
     @Option(
-        help: "The first node's port. The others use the next ports; HTTP ports are 80 higher.",
-        transform: WholeNumber.option)
+        number: "The first node's port. The others use the next ports; HTTP ports are 80 higher.", valueName: "port",
+        in: 1...65_000)
     var port = 7_400
 
     @OptionGroup var output: OutputOptions
-
-    func validate() throws {
-        guard (1...Self.nodesMax).contains(nodes) else {
-            throw ValidationError("--nodes must be 1 to \(Self.nodesMax), not \(nodes).")
-        }
-        guard (1...65_000).contains(port) else { throw ValidationError("--port must be 1 to 65000, not \(port).") }
-    }
 
     func run() async throws {
         for port in (port..<port + nodes).flatMap({ [$0, $0 + DevNodes.httpOffset] }) where !FreePorts.isFree(port) {
@@ -54,7 +47,7 @@ struct DevCommand: AsyncParsableCommand {
         let cluster = DevNodes(executable: executable, folder: folder, count: nodes, firstPort: port)
         let run = DevRun(
             program: program, nodes: cluster, package: SourcePackage(of: executable), folder: folder,
-            output: StepOutput(isJSON: output.json))
+            output: output)
         do {
             try await Interruption.run(exitCode: 0) {
                 try await run.follow()
@@ -74,7 +67,7 @@ private struct DevRun: Sendable {
     let nodes: DevNodes
     let package: SourcePackage?
     let folder: String
-    let output: StepOutput
+    let output: OutputOptions
 
     private static let pause = Duration.milliseconds(200)
 
@@ -91,7 +84,7 @@ private struct DevRun: Sendable {
         await reportReady()
         while true {
             try await Task.sleep(for: Self.pause)
-            for line in await nodes.revive() { output.show(line, StepReport(step: "ended", message: line)) }
+            for line in await nodes.restartExited() { output.step(line, StepReport(step: "ended", message: line)) }
             guard let package else { continue }
             let sources = package.sources
             guard sources != built else { continue }
@@ -103,7 +96,7 @@ private struct DevRun: Sendable {
             // If files changed during the build, build again first.
             guard isBuilt, package.sources == sources else { continue }
             if running != nil, running == package.program {
-                output.show("The program has not changed: the nodes keep running.", StepReport(step: "same"))
+                output.step("The program has not changed: the nodes keep running.", StepReport(step: "same"))
             } else {
                 running = try await restart() ? package.program : nil
             }
@@ -117,7 +110,7 @@ private struct DevRun: Sendable {
         let watch =
             package.map { "Save a file in \($0.folder)/Sources to rebuild and restart them." }
             ?? "\(program) is not in a package, so no sources are watched."
-        output.show(
+        output.step(
             "\(serve), with a dashboard at \(dashboards.joined(separator: " "))\nJournals and logs: "
                 + "\(folder)\n\(watch) Ctrl-C stops the nodes.",
             StepReport(step: "ready", dashboards: dashboards, processes: await nodes.processes, folder: folder))
@@ -125,9 +118,9 @@ private struct DevRun: Sendable {
 
     private func build(_ package: SourcePackage, changed: [String]) async throws -> Bool {
         let names = changed.count > 3 ? "\(changed.count) files" : changed.joined(separator: ", ")
-        output.show("Building: \(names) changed.", StepReport(step: "building", changed: changed))
+        output.step("Building: \(names) changed.", StepReport(step: "building", changed: changed))
         guard let errors = try await nodes.build(package, errorFile: folder + "/build.log") else { return true }
-        output.show(
+        output.step(
             "\(errors)\nThat does not build: the nodes go on as they are.",
             StepReport(step: "build-failed", message: errors))
         return false
@@ -137,16 +130,16 @@ private struct DevRun: Sendable {
         do {
             try await nodes.restart { name, duration in
                 let milliseconds = Int(duration.seconds * 1_000)
-                output.show(
+                output.step(
                     "  \(name) runs the new program, after \(milliseconds) ms",
                     StepReport(step: "restarted", node: name, milliseconds: milliseconds))
             }
-            output.show("Every node runs the new program.", StepReport(step: "done"))
+            output.step("Every node runs the new program.", StepReport(step: "done"))
             return true
         } catch let error as CancellationError {
             throw error
         } catch {
-            output.show(
+            output.step(
                 "\(error)\nThe other nodes are left as they are. Save a change to try again.",
                 StepReport(step: "restart-failed", message: "\(error)"))
             return false
@@ -245,7 +238,7 @@ private actor DevNodes {
 
     /// Restarts nodes that have ended by themselves, except those that never served: they need another program.
     /// - Returns: messages to show.
-    func revive() -> [String] {
+    func restartExited() -> [String] {
         guard !isEnding else { return [] }
         return nodes.indices.compactMap { position in
             let node = nodes[position]
@@ -287,9 +280,7 @@ private actor DevNodes {
     func stop() async {
         isEnding = true
         building?.signal(SIGINT, isForGroup: true)
-        await withTaskGroup(of: Void.self) { group in
-            for node in nodes where node.process.exit == nil { group.addTask { await node.stop() } }
-        }
+        await nodes.stopAll()
         if await building?.waitForExit(timeout: .seconds(5)) == nil { building?.signal(SIGKILL, isForGroup: true) }
     }
 }
@@ -301,12 +292,12 @@ private struct SourcePackage: Sendable {
 
     /// Detects changes of a file.
     struct Stamp: Hashable {
-        private var number: Int?
+        private var inode: Int?
         private var size: UInt64?
         var modified: Date?
 
         fileprivate init(_ attributes: [FileAttributeKey: Any]) {
-            number = attributes[.systemFileNumber] as? Int
+            inode = attributes[.systemFileNumber] as? Int
             size = (attributes[.size] as? NSNumber)?.uint64Value
             modified = attributes[.modificationDate] as? Date
         }
@@ -314,12 +305,10 @@ private struct SourcePackage: Sendable {
 
     /// Nil for a program outside of a package, such as an installed one.
     init?(of executable: String) {
-        var folder = URL(fileURLWithPath: executable).deletingLastPathComponent()
-        while !FileManager.default.fileExists(atPath: folder.path + "/Package.swift") {
-            guard folder.path != "/" else { return nil }
-            folder.deleteLastPathComponent()
-        }
-        (self.folder, self.executable) = (folder.path, executable)
+        let start = URL(fileURLWithPath: executable).deletingLastPathComponent()
+        let found = Paths.nearest(from: start) { FileManager.default.fileExists(atPath: $0 + "/Package.swift") }
+        guard let found else { return nil }
+        (folder, self.executable) = (found, executable)
     }
 
     /// The program's file after the last build.

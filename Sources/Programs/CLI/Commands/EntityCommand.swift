@@ -12,7 +12,7 @@ struct EntityGroup: AsyncParsableCommand {
         commandName: "entity",
         abstract: "Send commands and queries to entities; read, list and erase them.",
         subcommands: [
-            EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityTimers.self, EntityRemake.self,
+            EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityTimers.self, EntityRebuild.self,
             EntityErase.self,
         ])
 }
@@ -36,32 +36,19 @@ struct EntitySend: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The command as JSON.", valueName: "json"))
     var payload = "{}"
 
-    @Option(help: ArgumentHelp("An id of 1 to 255 bytes for safe retries. Default: a random one.", valueName: "id"))
-    var requestID: String?
-
-    @OptionGroup var expectation: Expectation
+    @OptionGroup var options: SendOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        // Made once, before the first attempt, so that every retry is the same command.
-        let request = requestID ?? UniqueID.random().description
-        let receipt = try await cluster.withCluster { cluster in
-            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit)
-                .send(name, payload, requestID: request, ifRevision: expectation.revision)
+        let request = options.makeRequestID()
+        let receipt = try await entity.with(cluster) {
+            try await $0.send(name, payload, requestID: request, ifRevision: options.revision)
         }
-        output.show(
-            Sent(
-                kind: entity.kind, entity: entity.id, reply: JSONText(checked: receipt.reply), requestID: request,
-                receipt: ReceiptLine(receipt)), text: String(decoding: receipt.reply, as: UTF8.self))
-    }
-
-    private struct Sent: Encodable {
-        var kind: String
-        var entity: String
-        var reply: JSONText
-        var requestID: String
-        var receipt: ReceiptLine
+        let report = EntityReport(
+            kind: entity.kind, entity: entity.id, reply: JSONText(checked: receipt.reply), requestID: request,
+            receipt: ReceiptLine(receipt))
+        output.show(report, text: String(decoding: receipt.reply, as: UTF8.self))
     }
 }
 
@@ -79,27 +66,15 @@ struct EntityAsk: AsyncParsableCommand, ShowingCommand {
     @Argument(help: ArgumentHelp("The query as JSON.", valueName: "json"))
     var payload = "{}"
 
-    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
-    var consistency = ReadConsistency.linearizable
-
+    @OptionGroup var options: ReadOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let (reply, revision) = try await cluster.withCluster { cluster in
-            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit).ask(
-                name, payload, consistency)
-        }
+        let (reply, revision) = try await entity.with(cluster) { try await $0.ask(name, payload, options.consistency) }
         output.show(
-            Asked(kind: entity.kind, entity: entity.id, reply: JSONText(checked: reply), revision: revision),
+            EntityReport(kind: entity.kind, entity: entity.id, reply: JSONText(checked: reply), revision: revision),
             text: String(decoding: reply, as: UTF8.self))
-    }
-
-    private struct Asked: Encodable {
-        var kind: String
-        var entity: String
-        var reply: JSONText
-        var revision: UInt64
     }
 }
 
@@ -110,27 +85,15 @@ struct EntityGet: AsyncParsableCommand, ShowingCommand {
         discussion: "An entity without events has its initial state, at revision 0.")
 
     @OptionGroup var entity: EntityArguments
-
-    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
-    var consistency = ReadConsistency.linearizable
-
+    @OptionGroup var options: ReadOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let (state, revision) = try await cluster.withCluster { cluster in
-            try await RawEntity(cluster, entity.kind, entity.id, timeout: self.cluster.limit).state(consistency)
-        }
+        let (state, revision) = try await entity.with(cluster) { try await $0.state(options.consistency) }
         output.show(
-            Shown(kind: entity.kind, entity: entity.id, state: JSONText(checked: state), revision: revision),
+            EntityReport(kind: entity.kind, entity: entity.id, state: JSONText(checked: state), revision: revision),
             text: String(decoding: state, as: UTF8.self))
-    }
-
-    private struct Shown: Encodable {
-        var kind: String
-        var entity: String
-        var state: JSONText
-        var revision: UInt64
     }
 }
 
@@ -231,7 +194,7 @@ struct EntityTimers: AsyncParsableCommand {
     }
 }
 
-struct EntityRemake: AsyncParsableCommand {
+struct EntityRebuild: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remake",
         abstract: "Rebuild the states of a kind, or of one entity, from their events.",
@@ -251,13 +214,9 @@ struct EntityRemake: AsyncParsableCommand {
 
     func run() async throws {
         let document = try await cluster.act { try await $0.rebuild(id, of: kind) }
-        guard !output.json else { return StandardOutput.json(document) }
-        StandardOutput.line(
-            "\(counted(document.entities, "state")) rebuilt on "
-                + "\(document.nodes.count == 1 ? "node" : "nodes") \(document.nodes.listed)")
-        for pending in document.pending {
-            StandardOutput.line("node \(pending.node) \(Printable.text(pending.reason))")
-        }
+        let nodes = "\(document.nodes.count == 1 ? "node" : "nodes") \(document.nodes.listed)"
+        let pending = document.pending.map { "node \($0.node) \(Printable.text($0.reason))" }
+        output.show(document, lines: ["\(counted(document.entities, "state")) rebuilt on \(nodes)"] + pending)
     }
 }
 
@@ -291,16 +250,11 @@ struct EntityErase: AsyncParsableCommand {
     func run() async throws {
         let patience = wait ? cluster.longLimit : .seconds(2)
         let document = try await cluster.act { try await $0.erase(entity.id, of: entity.kind, patience: patience) }
-        if output.json {
-            StandardOutput.json(document)
-        } else {
-            let receipt = document.receipt
-            let nodes = document.clean.listed
-            StandardOutput.line(
-                "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
-                    + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)"))
-            for pending in document.pending { StandardOutput.line("node \(pending.node): \(pending.reason)") }
-        }
+        let (receipt, nodes) = (document.receipt, document.clean.listed)
+        let summary =
+            "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
+            + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)")
+        output.show(document, lines: [summary] + document.pending.map { "node \($0.node): \($0.reason)" })
         guard !wait || document.pending.isEmpty else {
             throw CommandFailure(
                 .unavailable, "timed-out",
@@ -316,10 +270,17 @@ struct EntityArguments: ParsableArguments {
 
     @Argument(help: ArgumentHelp("The entity: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
+
+    /// Connects to the cluster, and runs `body` with the entity.
+    func with<Value>(_ options: ClusterOptions, _ body: (RawEntity) async throws -> Value) async throws -> Value {
+        try await options.withCluster { try await body(RawEntity($0, kind, id, timeout: options.limit)) }
+    }
 }
 
-/// The revision that a command expects.
-struct Expectation: ParsableArguments {
+struct SendOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("An id of 1 to 255 bytes for safe retries. Default: a random one.", valueName: "id"))
+    var requestID: String?
+
     @Option(
         name: .customLong("if-revision"),
         help: ArgumentHelp(
@@ -327,6 +288,14 @@ struct Expectation: ParsableArguments {
             valueName: "revision"),
         transform: WholeNumber.option)
     var revision: UInt64?
+
+    /// Call it once, so that all retries have the same id.
+    func makeRequestID() -> String { requestID ?? UniqueID.random().description }
+}
+
+struct ReadOptions: ParsableArguments {
+    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
+    var consistency = ReadConsistency.linearizable
 }
 
 extension ReadConsistency: ExpressibleByArgument {}
@@ -377,7 +346,7 @@ struct RawEntity {
     func ask(_ name: String, _ payload: String, _ consistency: ReadConsistency) async throws(CommandFailure) -> (
         json: [UInt8], revision: UInt64
     ) {
-        // An empty name asks for the state, and a payload with a question mark has the members of a URL.
+        // A node would read an empty name as a request for the state, and a leading `?` as a URL's query.
         guard !name.isEmpty, !payload.hasPrefix("?") else {
             throw CommandFailure.usage("a query needs a name, optionally followed by JSON")
         }
@@ -387,8 +356,7 @@ struct RawEntity {
     private func read(
         _ name: String, _ payload: [UInt8], _ consistency: ReadConsistency
     ) async throws(CommandFailure) -> (json: [UInt8], revision: UInt64) {
-        let query = EntityQuery(
-            kind: kind, entity: id, name: name, payload: payload, consistency: consistency)
+        let query = EntityQuery(kind: kind, entity: id, name: name, payload: payload, consistency: consistency)
         switch await cluster.perform(.query(query), timeout: timeout) {
         case .answered(let answered): return (answered.value, answered.revision)
         case .failed(let failure): throw CommandFailure(failure.failure)
@@ -398,7 +366,18 @@ struct RawEntity {
     }
 }
 
-/// A receipt for output.
+/// The JSON output of commands, queries and reads. Each sets only the members that it has.
+struct EntityReport: Encodable {
+    var kind: String?
+    var entity: String
+    var value: Int64?
+    var state: JSONText?
+    var reply: JSONText?
+    var revision: UInt64?
+    var requestID: String?
+    var receipt: ReceiptLine?
+}
+
 struct ReceiptLine: Encodable {
     var shard: String
     var index: UInt64

@@ -40,7 +40,7 @@ struct InitCommand: ParsableCommand {
 
     /// Creates the folder completely or not at all.
     static func write(_ starter: Starter, to path: String) throws {
-        if let content = try? FileManager.default.contentsOfDirectory(atPath: path), !content.isEmpty {
+        guard Paths.entries(in: path).isEmpty else {
             throw CommandFailure.usage(
                 "the folder \(path) is not empty: nothing was written. Choose another name, or empty it")
         }
@@ -53,7 +53,7 @@ struct InitCommand: ParsableCommand {
 
     private static func write(_ file: Starter.File, in folder: String) throws(CommandFailure) {
         let path = folder + "/" + file.path
-        try DurableFile.makeFolder(DurableFile.parent(of: path), otherwise: "Name another place.")
+        try DurableFile.makeFolder(DurableFile.parent(of: path), otherwise: "Name another folder.")
         try DurableFile.write(Array(file.text.utf8), to: path)
         chmod(path, (file.isExecutable ? 0o777 : 0o666) & ~mask)
     }
@@ -72,7 +72,8 @@ struct InitCommand: ParsableCommand {
 
     private func source() throws(CommandFailure) -> Starter.Source {
         guard let holdfast else {
-            guard let checkout = Self.checkout(above: ownExecutable()) else {
+            let folder = URL(fileURLWithPath: ownExecutable()).deletingLastPathComponent()
+            guard let checkout = Paths.nearest(from: folder, where: Self.isCheckout) else {
                 throw .usage(
                     "--holdfast is missing: name a checkout of Holdfast, or the URL of its repository. This "
                         + "program was not built in one")
@@ -87,15 +88,6 @@ struct InitCommand: ParsableCommand {
                 "there is no checkout of Holdfast at \(holdfast): it has no Package.swift with Holdfast's products")
         }
         return .checkout(path)
-    }
-
-    private static func checkout(above path: String) -> String? {
-        var folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
-        while folder != "/" {
-            if isCheckout(folder) { return folder }
-            folder = URL(fileURLWithPath: folder).deletingLastPathComponent().path
-        }
-        return nil
     }
 
     private static func isCheckout(_ path: String) -> Bool {

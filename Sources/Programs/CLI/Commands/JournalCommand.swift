@@ -20,8 +20,7 @@ struct JournalCommand: AsyncParsableCommand {
             """,
         subcommands: [
             JournalStatus.self, JournalEvents.self, JournalVerify.self, JournalBackup.self, JournalRestore.self,
-            JournalExport.self,
-            JournalImport.self, JournalRetention.self, JournalCompact.self,
+            JournalExport.self, JournalImport.self, JournalRetention.self, JournalCompact.self,
         ])
 }
 
@@ -31,7 +30,7 @@ struct JournalOption: ParsableArguments {
     var data: String
 }
 
-struct JournalStatus: ParsableCommand, ShowingCommand {
+struct JournalStatus: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show the journal's node and cluster, and the extent of each shard's log.",
@@ -100,7 +99,7 @@ struct JournalStatus: ParsableCommand, ShowingCommand {
     }
 }
 
-struct JournalEvents: ParsableCommand, ShowingCommand {
+struct JournalEvents: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
         abstract: "List the committed events, in the order in which this node wrote them.",
@@ -152,7 +151,7 @@ struct JournalEvents: ParsableCommand, ShowingCommand {
     }
 }
 
-struct JournalRetention: ParsableCommand, ShowingCommand {
+struct JournalRetention: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "retention",
         abstract: "Show how much history each shard has, and how much --retain would delete.",
@@ -163,9 +162,7 @@ struct JournalRetention: ParsableCommand, ShowingCommand {
             not. `holdfast journal compact` then makes the file smaller.
             """)
 
-    @Option(
-        help: ArgumentHelp("Count the entries that --retain N would delete.", valueName: "n"),
-        transform: WholeNumber.option)
+    @Option(number: "Count the entries that --retain N would delete.")
     var keep: UInt64?
 
     @OptionGroup var journal: JournalOption
@@ -188,8 +185,8 @@ struct JournalRetention: ParsableCommand, ShowingCommand {
         table.print()
         StandardOutput.line("")
         StandardOutput.line(
-            "The file has \(ProgressBar.grouped(Int64(space.bytes >> 20))) MiB, of which "
-                + "\(ProgressBar.grouped(Int64(space.freeBytes >> 20))) MiB are free for use.")
+            "The file has \(grouped(space.bytes >> 20)) MiB, of which "
+                + "\(grouped(space.freeBytes >> 20)) MiB are free for use.")
     }
 
     private struct Line: Encodable {
@@ -241,7 +238,7 @@ struct JournalCompact: ParsableCommand {
                 "\(journal.data): \(Self.text(found.bytesBefore)) before, \(Self.text(found.bytesAfter)) now, verified")
     }
 
-    private static func text(_ bytes: Int) -> String { "\(ProgressBar.grouped(Int64(bytes >> 10))) KiB" }
+    private static func text(_ bytes: Int) -> String { "\(grouped(bytes >> 10)) KiB" }
 
     private struct Compacted: Encodable {
         var path: String
@@ -277,13 +274,13 @@ struct JournalVerify: AsyncParsableCommand {
         if let data = source.data { return try verify(try JournalReader(directory: data)) }
         if let from = source.from { return try verify(backup: from) }
         let report = try await source.cluster.withCluster { cluster in
-            let bar = ProgressBar("reading", .count("entries"), isQuiet: output.json)
+            let bar = ProgressBar("reading", isQuiet: output.json)
             defer { bar.end() }
             return try await ClusterVerification(
                 cluster, isQuick: quick, limit: source.cluster.limit, progress: bar.show
             ).run()
         }
-        if output.json { StandardOutput.json(report) } else { report.print() }
+        output.show(report, lines: report.lines)
         try report.check()
     }
 
@@ -301,13 +298,10 @@ struct JournalVerify: AsyncParsableCommand {
     private func verify(_ reader: JournalReader) throws {
         defer { reader.close() }
         let found = try output.verify(reader)
-        if output.json {
-            StandardOutput.json(VerificationReport(found, path: reader.path))
-        } else {
-            for problem in found.problems { StandardOutput.line(problem) }
-            if found.isCut { StandardOutput.line("… and more") }
-            if found.isSound { StandardOutput.line("sound: \(found.text)") }
-        }
+        var lines = found.problems
+        if found.isCut { lines.append("… and more") }
+        if found.isSound { lines.append("sound: \(found.text)") }
+        output.show(VerificationReport(found, path: reader.path), lines: lines)
         guard found.isSound else {
             let count = "\(found.isCut ? "more than " : "")\(counted(found.problems.count, "problem"))"
             throw CommandFailure.corrupt(
@@ -361,16 +355,14 @@ extension Verification {
 }
 
 extension ClusterVerification.Report {
-    func print() {
-        for problem in problems { StandardOutput.line(problem) }
-        for entity in differing {
-            StandardOutput.line("the replicas have different states of \(Printable.text(entity))")
-        }
-        for item in unchecked { StandardOutput.line("not checked: \(item)") }
-        guard sound else { return }
+    fileprivate var lines: [String] {
+        var lines = problems + differing.map { "the replicas have different states of \(Printable.text($0))" }
+        lines += unchecked.map { "not checked: \($0)" }
+        guard sound else { return lines }
         let entries = shards.reduce(UInt64(0)) { $0 &+ $1.index }
-        StandardOutput.line(
+        lines.append(
             "sound: \(counted(shards.count, "group")), \(counted(entries, "entry", "entries"))"
                 + "\(states > 0 ? ", \(counted(states, "state"))" : ""), equal on all nodes that were asked")
+        return lines
     }
 }

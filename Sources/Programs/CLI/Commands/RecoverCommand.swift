@@ -41,7 +41,7 @@ struct ClusterRecover: AsyncParsableCommand {
         }
         let done = try await recovery.run(source: OperatorAct.localSource, timeout: cluster.longLimit)
         if !output.json, done.record != plan.record {
-            StandardOutput.line("The logs moved on before they were frozen. This is what was done:")
+            StandardOutput.line("The logs grew before they were frozen. This is what was done:")
             Report(done).print()
         }
         output.show(

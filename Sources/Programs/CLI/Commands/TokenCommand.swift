@@ -72,8 +72,9 @@ struct TokenCreate: ParsableCommand {
                     + "\(AccessTokens.nameBytes.upperBound) bytes")
         }
         var token = ""
-        try TokenFile(path: options.file).change(orMake: true) { (tokens) throws(CommandFailure) in
-            guard let made = tokens.create(name: name, role: role, limits: limits, created: TokenFile.now) else {
+        try TokenFile(path: options.file).change(allowsMissing: true) { (tokens) throws(CommandFailure) in
+            let now = Date().formatted(.iso8601)
+            guard let made = tokens.create(name: name, role: role, limits: limits, created: now) else {
                 throw CommandFailure.usage(
                     "there is a token named “\(name)” in \(options.file) already; revoke it, or choose another name")
             }
@@ -96,7 +97,7 @@ struct TokenCreate: ParsableCommand {
     }
 }
 
-struct TokenList: ParsableCommand, ShowingCommand {
+struct TokenList: ShowingCommand {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "Show names, roles and limits.")
 
     @OptionGroup var options: TokenOptions
@@ -148,18 +149,15 @@ struct TokenRevoke: ParsableCommand {
 struct TokenFile {
     var path: String
 
-    /// ISO 8601.
-    static var now: String { Date().formatted(.iso8601) }
-
-    /// - Parameter isMade: return no tokens if the file does not exist.
-    func read(orMake isMade: Bool = false) throws(CommandFailure) -> AccessTokens {
+    /// - Parameter allowsMissing: return no tokens if the file does not exist.
+    func read(allowsMissing: Bool = false) throws(CommandFailure) -> AccessTokens {
         let bytes: [UInt8]
         do throws(WholeFile.ReadError) { bytes = try WholeFile.read(path, bytesMax: AccessTokens.fileBytesMax) } catch {
             if case .tooLong = error {
                 throw .usage(
                     "the file of tokens \(path) cannot be used: it has more than \(AccessTokens.fileBytesMax) bytes")
             }
-            if isMade, !FileManager.default.fileExists(atPath: path) { return AccessTokens() }
+            if allowsMissing, !FileManager.default.fileExists(atPath: path) { return AccessTokens() }
             throw .noSuchThing(AccessTokens.whyUnreadable(path))
         }
         do throws(JSONError) { return try AccessTokens(json: bytes) } catch {
@@ -168,24 +166,24 @@ struct TokenFile {
     }
 
     /// Reads, changes and writes the file, under a lock.
-    /// - Parameter isMade: start with no tokens if the file does not exist.
-    func change(orMake isMade: Bool = false, _ body: (inout AccessTokens) throws(CommandFailure) -> Void)
+    /// - Parameter allowsMissing: start with no tokens if the file does not exist.
+    func change(allowsMissing: Bool = false, _ body: (inout AccessTokens) throws(CommandFailure) -> Void)
         throws(CommandFailure)
     {
         let target = try DurableFile.resolved(path)
         try FileLock.holding(DurableFile.parent(of: target)) { () throws(CommandFailure) in
             AtomicFile.deleteStaleDrafts(of: target)
-            var tokens = try read(orMake: isMade)
+            var tokens = try read(allowsMissing: allowsMissing)
             try body(&tokens)
             try write(tokens)
         }
     }
 
     private func write(_ tokens: AccessTokens) throws(CommandFailure) {
-        let text: String
-        do throws(JSONError) { text = String(decoding: try JSON.encode(tokens), as: UTF8.self) } catch {
-            preconditionFailure("tokens are made of text, all of which has JSON: \(error)")
+        let bytes: [UInt8]
+        do throws(JSONError) { bytes = try JSON.encode(tokens) } catch {
+            preconditionFailure("tokens consist of strings, which always encode: \(error)")
         }
-        try AtomicFile.replace(Array((text + "\n").utf8), at: path, mode: 0o600)
+        try AtomicFile.replace(bytes + [UInt8(ascii: "\n")], at: path, mode: 0o600)
     }
 }

@@ -13,7 +13,7 @@ struct ClusterChecks {
     var heldTimers: HeldTimers?
     var pausedEffects: [String] = []
 
-    static func take(_ cluster: Cluster, timeout: Duration) async -> ClusterChecks {
+    static func read(_ cluster: Cluster, timeout: Duration) async -> ClusterChecks {
         do throws(Failure) {
             let (map, status) = try await cluster.health(timeout: timeout)
             var checks = ClusterChecks(status: status, problems: map.problems, pausedEffects: map.pausedEffects ?? [])
@@ -37,7 +37,7 @@ struct ClusterChecks {
         }
     }
 
-    /// What each check says if it has found no problem.
+    /// The result of each check if it has found no problem.
     private func passed(_ status: ClusterStatus) -> [Finding] {
         let members = status.members.count { $0.status != .removed }
         var notes: [Finding] = [
@@ -63,7 +63,7 @@ struct ClusterChecks {
             notes.append(
                 .ok(
                     .timers,
-                    "\(counted(heldTimers.count, "timer is", "timers are")) held after the restore, the first due at "
+                    "\(counted(heldTimers.count, "timer is", "timers are")) suspended since the restore, the first due at "
                         + "\(Timestamp.iso8601(milliseconds: heldTimers.oldest))",
                     "If they should still fire, run `holdfast timers release`."))
         }

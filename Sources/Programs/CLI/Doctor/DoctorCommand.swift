@@ -45,12 +45,12 @@ struct DoctorCommand: AsyncParsableCommand {
             // The next checks may take long.
             if !output.json { StandardOutput.flush() }
         }
-        add(MachineChecks.take().findings)
-        let configuration = await ConfigurationChecks.take(
+        add(MachineChecks.read().findings)
+        let configuration = await ConfigurationChecks.read(
             file: config, data: data, environment: ProcessInfo.processInfo.environment)
         add(configuration.findings)
-        add(await CertificateChecks.take([configuration.tls, certificates]).flatMap(\.findings))
-        if let folder = configuration.data { add(FolderChecks.take(folder).findings) }
+        add(await CertificateChecks.read([configuration.tls, certificates]).map(\.finding))
+        if let folder = configuration.data { add(FolderChecks.read(folder).findings) }
         add(await clusterFindings())
 
         let problems = findings.count { !$0.well }
@@ -71,7 +71,7 @@ struct DoctorCommand: AsyncParsableCommand {
         let limit = cluster.isNamed ? cluster.limit : min(cluster.limit, .seconds(1))
         do {
             return try await cluster.withCluster(within: limit) {
-                await ClusterChecks.take($0, timeout: cluster.limit).findings
+                await ClusterChecks.read($0, timeout: cluster.limit).findings
             }
         } catch {
             let reason = CommandFailure.describing(error).message
@@ -97,7 +97,7 @@ struct Finding: Encodable, Hashable {
     /// Whether nothing has to be done.
     var well: Bool
     var message: String
-    /// What to do, in whole sentences; nil if the error's message says it. If all is well, useful information.
+    /// What to do, in whole sentences; nil if the message includes that. On a passed check it is shown as a note.
     var advice: String?
 
     static func ok(_ check: Check, _ message: String, _ advice: String? = nil) -> Finding {
@@ -114,11 +114,11 @@ struct Finding: Encodable, Hashable {
     func line(hasColor: Bool) -> String {
         let (word, style): (String, TextStyle) =
             !well ? ("problem", .red) : advice != nil ? ("note", .yellow) : ("ok", .green)
-        func padded(_ text: String, _ width: Int) -> String {
+        func padding(after text: String, to width: Int) -> String {
             String(repeating: " ", count: max(0, width - text.count) + 2)
         }
-        return (hasColor ? style.applied(to: word) : word) + padded(word, 7) + check.rawValue
-            + padded(check.rawValue, Self.nameWidth)
+        return (hasColor ? style.applied(to: word) : word) + padding(after: word, to: 7) + check.rawValue
+            + padding(after: check.rawValue, to: Self.nameWidth)
             + Printable.text(message + (advice.map { (message.hasSuffix(".") ? " " : ". ") + $0 } ?? ""))
     }
 }
@@ -130,7 +130,7 @@ struct MachineChecks {
     /// How many files a process may have open; a connection is one.
     var openFiles: UInt64
 
-    static func take() -> MachineChecks {
+    static func read() -> MachineChecks {
         var limit = rlimit()
         #if canImport(Glibc)
             let result = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
@@ -172,7 +172,7 @@ struct MachineChecks {
     private static let openFilesEnough: UInt64 = 10_240
 
     private var openFilesFinding: Finding {
-        let count = openFiles > 1 << 30 ? "any number of files" : "\(ProgressBar.grouped(Int64(openFiles))) files"
+        let count = openFiles > 1 << 30 ? "any number of files" : "\(grouped(openFiles)) files"
         let message = "a process started here may have \(count) open"
         let advice = "Raise it with `ulimit -n 65536`; a service has its own limit (LimitNOFILE under systemd)."
         if openFiles < Self.openFilesMin {
@@ -194,29 +194,29 @@ struct ConfigurationChecks {
     var tls: TLSFiles?
     var findings: [Finding] = []
 
-    static func take(file: String?, data: String?, environment: [String: String]) async -> ConfigurationChecks {
+    static func read(file: String?, data: String?, environment: [String: String]) async -> ConfigurationChecks {
         let file = file ?? environment.nonEmpty("HOLDFAST_CONFIG")
         // An operator's environment may have variables with certificates for commands, which are not a node's.
-        let isNode = file != nil || !(environment[Setting.variable("data")] ?? "").isEmpty
-        var reading = ConfigurationChecks(data: data)
-        guard isNode else { return reading }
+        let isNode = file != nil || environment.nonEmpty(Setting.variable("data")) != nil
+        var checks = ConfigurationChecks(data: data)
+        guard isNode else { return checks }
         do {
             let options = data.map { ["data": $0] } ?? [:]
-            let resolved = try SettingSources(options: options, environment: environment, file: file).resolve()
-            reading.data = resolved.settings.data
-            reading.findings = resolved.unknownVariables.map { unknown in
+            let resolved = try ResolvedSettings(options: options, environment: environment, file: file)
+            checks.data = resolved.settings.data
+            checks.findings = resolved.unknownVariables.map { unknown in
                 .problem(
                     .configuration, "the variable \(unknown.variable) is not a setting, and is ignored",
                     "If \(unknown.nearest) was meant, rename it.")
             }
-            reading.tls = try await check(resolved.settings)
-            reading.findings.append(
+            checks.tls = try await check(resolved.settings)
+            checks.findings.append(
                 .ok(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
         } catch {
             let reason = CommandFailure.describing(error).message
-            reading.findings.append(.problem(.configuration, "no node starts with these settings: \(reason)", nil))
+            checks.findings.append(.problem(.configuration, "no node starts with these settings: \(reason)", nil))
         }
-        return reading
+        return checks
     }
 
     /// - Throws: the errors of a start before it uses the folder or a port.
@@ -241,20 +241,18 @@ struct CertificateChecks {
     var now: Int64
 
     /// The certificates of a configuration or of this command's options. Errors in them are reported elsewhere.
-    static func take(_ files: [TLSFiles?]) async -> [CertificateChecks] {
-        var readings: [CertificateChecks] = []
+    static func read(_ files: [TLSFiles?]) async -> [CertificateChecks] {
+        var checks: [CertificateChecks] = []
         let now = Int64(Date().timeIntervalSince1970)
         for files in files.compactMap({ $0 }) {
-            for term in (try? await files.terms()) ?? [] where !readings.contains(where: { $0.term == term }) {
-                readings.append(CertificateChecks(term: term, now: now))
+            for term in (try? await files.terms()) ?? [] where !checks.contains(where: { $0.term == term }) {
+                checks.append(CertificateChecks(term: term, now: now))
             }
         }
-        return readings
+        return checks
     }
 
-    var findings: [Finding] { [finding] }
-
-    private var finding: Finding {
+    var finding: Finding {
         let (file, end) = (term.file, Self.day(term.end))
         let advice = "Replace it (`holdfast certificates`, or your own CA); nodes reload it without a restart."
         return switch term.validity(at: now) {

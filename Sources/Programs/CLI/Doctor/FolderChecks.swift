@@ -24,43 +24,31 @@ struct FolderChecks {
 
     // MARK: Reading
 
-    static func take(_ path: String) -> FolderChecks {
-        var reading = FolderChecks(path: path)
-        var isFolder: ObjCBool = false
+    static func read(_ path: String) -> FolderChecks {
+        var checks = FolderChecks(path: path)
         if access(path, F_OK) != 0 {
-            reading.presence = errno == EACCES ? .unreadable : .missing
-        } else if FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), !isFolder.boolValue {
-            reading.presence = .notAFolder
+            checks.presence = errno == EACCES ? .unreadable : .missing
+        } else if mode(of: path) & S_IFMT != S_IFDIR {
+            checks.presence = .notAFolder
         } else if access(path, R_OK | X_OK) != 0 {
-            reading.presence = .unreadable
+            checks.presence = .unreadable
         }
-        guard reading.presence != .notAFolder else { return reading }
-        let place = nearestFolder(path)
-        reading.fileSystem = MountTable.fileSystem(holding: place)
-        reading.freeBytes = JournalFolder.freeBytes(at: place)
-        if access(place, W_OK) != 0 { reading.obstacle = errno == EROFS ? .readOnly : .user }
-        guard reading.presence == .there else { return reading }
-        do throws(JournalError) { reading.schema = .success(try JournalFile.schema(in: path)) } catch {
-            reading.schema = .failure(error)
+        guard checks.presence != .notAFolder else { return checks }
+        let start = URL(fileURLWithPath: path).standardizedFileURL
+        let folder = Paths.nearest(from: start) { FileManager.default.fileExists(atPath: $0) } ?? "/"
+        checks.fileSystem = MountTable.fileSystem(containing: folder)
+        checks.freeBytes = JournalFolder.freeBytes(at: folder)
+        if access(folder, W_OK) != 0 { checks.obstacle = errno == EROFS ? .readOnly : .user }
+        guard checks.presence == .there else { return checks }
+        do throws(JournalError) { checks.schema = .success(try JournalFile.schema(in: path)) } catch {
+            checks.schema = .failure(error)
         }
-        reading.isOpenToAll = mode(of: path + "/journal.db") & 0o004 != 0 && mode(of: path) & 0o001 != 0
-        if reading.obstacle == nil, !reading.isFull { reading.flush = measure(path) }
-        return reading
+        checks.isOpenToAll = mode(of: path + "/journal.db") & 0o004 != 0 && mode(of: path) & 0o001 != 0
+        if checks.obstacle == nil, !checks.isFull { checks.flush = measure(path) }
+        return checks
     }
 
-    private static func mode(of path: String) -> UInt16 {
-        // Follow links, as a link has no mode of its own.
-        let path = URL(fileURLWithPath: path).resolvingSymlinksInPath().path
-        return ((try? FileManager.default.attributesOfItem(atPath: path))?[.posixPermissions] as? NSNumber)?.uint16Value
-            ?? 0
-    }
-
-    /// The folder itself, or its nearest existing parent.
-    private static func nearestFolder(_ path: String) -> String {
-        var url = URL(fileURLWithPath: path).standardizedFileURL
-        while url.path != "/", !FileManager.default.fileExists(atPath: url.path) { url.deleteLastPathComponent() }
-        return url.path
-    }
+    private static func mode(of path: String) -> mode_t { Paths.status(of: path)?.st_mode ?? 0 }
 
     private static let pagesMax = 4_096
     private static let measureTime = Duration.milliseconds(250)
@@ -144,7 +132,7 @@ struct FolderChecks {
                 .journal, "there is no journal in \(path); a node that starts with it begins without data",
                 "If there should be data, check the path.")
         case .failure(let error) where error.code == .cannotWrite && obstacle != nil:
-            // SQLite makes an index of a WAL that has none.
+            // SQLite must create the WAL's index if that is missing.
             return .ok(
                 .journal, "the journal in \(path) cannot be opened without writing beside it",
                 "Run this command as the user that the node runs as.")
@@ -177,24 +165,25 @@ struct FolderChecks {
 
     private var fileSystemFinding: Finding? {
         guard let fileSystem else { return nil }
-        let place = "\(path) \(presence == .missing ? "would be" : "is") on \(fileSystem)"
+        let location = "\(path) \(presence == .missing ? "would be" : "is") on \(fileSystem)"
         if Self.inMemory.contains(fileSystem) {
             return .problem(
-                .fileSystem, place + ", which is memory: everything there is lost when the machine stops",
+                .fileSystem, location + ", which is memory: everything there is lost when the machine stops",
                 "Put the folder on a disk.")
         }
         if Self.ofContainers.contains(fileSystem) {
             return .problem(
-                .fileSystem, place + ", a container's own layer, which is deleted with the container",
+                .fileSystem, location + ", a container's own layer, which is deleted with the container",
                 "Mount a volume for the folder.")
         }
         if Self.remote.contains(fileSystem) {
             return .problem(
                 .fileSystem,
-                place + ", whose files are on another machine: SQLite can rely neither on its locks nor on its flushes",
+                location
+                    + ", whose files are on another machine: SQLite can rely neither on its locks nor on its flushes",
                 "Put the folder on a disk of this machine, or on a block device.")
         }
-        return .ok(.fileSystem, place)
+        return .ok(.fileSystem, location)
     }
 
     private static let reserve = JournalOptions().reserveBytes
@@ -219,8 +208,7 @@ struct FolderChecks {
     }
 
     private static func text(_ bytes: UInt64) -> String {
-        bytes >= 10 << 30
-            ? "\(ProgressBar.grouped(Int64(bytes >> 30))) GiB" : "\(ProgressBar.grouped(Int64(bytes >> 20))) MiB"
+        bytes >= 10 << 30 ? "\(grouped(bytes >> 30)) GiB" : "\(grouped(bytes >> 20)) MiB"
     }
 
     /// In milliseconds. A faster flush cannot have reached the drive.
@@ -269,10 +257,10 @@ struct MountTable {
 
     /// - Parameter path: absolute, without links.
     func fileSystem(of path: String) -> String? {
-        let holding = mounts.filter { $0.point == "/" || path == $0.point || path.hasPrefix($0.point + "/") }
-        let longest = holding.map(\.point.utf8.count).max()
+        let containing = mounts.filter { $0.point == "/" || path == $0.point || path.hasPrefix($0.point + "/") }
+        let longest = containing.map(\.point.utf8.count).max()
         // The last mount at a point hides earlier ones.
-        return holding.last { $0.point.utf8.count == longest }?.type
+        return containing.last { $0.point.utf8.count == longest }?.type
     }
 
     /// Blanks and a few other characters are written as `\040`.
@@ -291,7 +279,7 @@ struct MountTable {
     }
 
     /// The file system of a file or folder; nil if unknown.
-    static func fileSystem(holding path: String) -> String? {
+    static func fileSystem(containing path: String) -> String? {
         #if canImport(Darwin)
             var status = statfs()
             guard statfs(path, &status) == 0 else { return nil }

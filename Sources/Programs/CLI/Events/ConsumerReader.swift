@@ -31,7 +31,7 @@ struct ConsumerReader {
                 progress.begin(joined, at: nil)
                 (membership, presence) = (joined, joined.presence())
             }
-            _ = try await hasMoved()
+            _ = try await hasNewShards()
         } else if lease == nil {
             let opened = try await cluster.consumers(timeout: timeout).open(name, feed: kind, from: start)
             progress.begin(opened, at: opened.position)
@@ -52,24 +52,24 @@ struct ConsumerReader {
     }
 
     /// Events up to here have been passed on and need not be read again.
-    mutating func pass(_ position: FeedPosition) { self.position = position }
+    mutating func advance(to position: FeedPosition) { self.position = position }
 
-    /// Reads the events after the last `pass` again.
-    mutating func goBack() { batches = nil }
+    /// Reads the events after the last `advance` again.
+    mutating func rewind() { batches = nil }
 
     /// Whether this reader's shards have changed. `next` then returns the rest of the last batch again, as far as its
     /// shards are still this reader's.
-    mutating func hasMoved() async throws -> Bool {
+    mutating func hasNewShards() async throws -> Bool {
         guard let membership, membership.isDue else { return false }
         // So that the shard's next reader does not process these events again.
         try await progress.acknowledge()
-        guard let place = try await membership.renew(behind: position) else { return false }
-        (position, batches) = (place, nil)
+        guard let moved = try await membership.renew(behind: position) else { return false }
+        (position, batches) = (moved, nil)
         return true
     }
 }
 
-/// Acknowledges processed events once a second and at the end. After a crash, events processed since the last time come
+/// Acknowledges processed events once a second and at the end. After a crash, the unacknowledged ones are delivered
 /// again.
 final class ConsumerProgress: Sendable {
     private struct State {
@@ -101,7 +101,7 @@ final class ConsumerProgress: Sendable {
         state.withLock { $0.acknowledged = done }
     }
 
-    /// Does the same and gives up this reader's shards.
+    /// Acknowledges, and releases this reader's shards.
     func end() async throws {
         try await acknowledge()
         try await (state.withLock { $0.consumer } as? ConsumerMembership)?.leave()
@@ -110,7 +110,6 @@ final class ConsumerProgress: Sendable {
 
 /// The program that reads standard output through a pipe, or through a socket, as Node.js starts programs.
 enum OutputReader {
-
     private static let type: mode_t = {
         var status = stat()
         return fstat(STDOUT_FILENO, &status) == 0 ? status.st_mode & S_IFMT : 0
@@ -125,11 +124,11 @@ enum OutputReader {
     }
 
     /// Whether the program has read everything that was written, even if it has ended since.
-    private static var hasTaken: Bool {
+    private static var isDrained: Bool {
         #if os(Linux)
             var unread: Int32 = 0
-            let question = type == S_IFIFO ? FIONREAD : TIOCOUTQ
-            guard ioctl(STDOUT_FILENO, UInt(question), &unread) == 0 else { return !isGone }
+            let request = type == S_IFIFO ? FIONREAD : TIOCOUTQ
+            guard ioctl(STDOUT_FILENO, UInt(request), &unread) == 0 else { return !isGone }
             // A pipe keeps unread bytes when its reader ends; a socket drops them.
             return unread == 0 && (type == S_IFIFO || !isGone)
         #else
@@ -139,18 +138,18 @@ enum OutputReader {
     }
 
     /// Waits until the program has read everything. False if it ends before that, or `isWanted` returns false.
-    static func waitUntilTaken(while isWanted: () -> Bool) async -> Bool {
+    static func waitUntilDrained(while isWanted: () -> Bool) async -> Bool {
         let begun = ContinuousClock.now
         // A fast program reads again sooner than a sleep would end.
         for _ in 0..<200 {
-            if hasTaken { return true }
+            if isDrained { return true }
             sched_yield()
         }
-        while isWanted(), !hasTaken, !isGone {
+        while isWanted(), !isDrained, !isGone {
             let pause = min(max((ContinuousClock.now - begun) / 16, .microseconds(100)), .milliseconds(50))
             try? await Task.sleep(for: pause)
         }
-        return hasTaken
+        return isDrained
     }
 
     /// Flushes standard output to disk if it is a file.

@@ -22,19 +22,14 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
 
     @OptionGroup var entity: EntityArguments
 
-    @Option(
-        help: ArgumentHelp("Only events after this revision.", valueName: "revision"), transform: WholeNumber.option)
+    @Option(number: "Only events after this revision.", valueName: "revision")
     var after: UInt64 = 0
 
-    @Option(help: ArgumentHelp("The most events to list.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "The most events to list.", in: 1...Int.max)
     var limit: Int?
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
-
-    func validate() throws {
-        guard limit ?? 1 >= 1 else { throw ValidationError("--limit is \(limit!); it must be at least 1.") }
-    }
 
     func run() async throws {
         try await cluster.withCluster { cluster in
@@ -92,8 +87,7 @@ extension EventDocument {
             ?? JSONText(checked: Array(JSONValue.string(event.data).description.utf8))
         self.init(
             revision: event.revision, type: event.type, data: data, index: event.index.rawValue,
-            term: event.term.rawValue,
-            requestID: event.requestID, recordedAt: event.recordedAt)
+            term: event.term.rawValue, requestID: event.requestID, recordedAt: event.recordedAt)
         position = event.position
         shard = event.shard
         kind = event.kind

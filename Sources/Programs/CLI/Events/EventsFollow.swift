@@ -56,7 +56,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     @Option(help: ArgumentHelp("Pass the consumer's events to this shell command.", valueName: "command"))
     var exec: String?
 
-    @Option(help: ArgumentHelp("The most events for one run of --exec.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "The most events for one run of --exec.", in: 1...4_096)
     var batch = 100
 
     @OptionGroup var cluster: ClusterOptions
@@ -66,15 +66,8 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
         guard id == nil || consumer == nil else {
             throw ValidationError("a consumer reads the events of a whole kind: leave out \(id!), or --consumer.")
         }
-        guard !shared || consumer != nil else {
-            throw ValidationError("--shared needs --consumer NAME.")
-        }
-        guard exec == nil || consumer != nil else {
-            throw ValidationError("--exec needs --consumer NAME.")
-        }
-        guard (1...4_096).contains(batch) else {
-            throw ValidationError("--batch is \(batch); it must be 1 to 4096.")
-        }
+        guard !shared || consumer != nil else { throw ValidationError("--shared needs --consumer NAME.") }
+        guard exec == nil || consumer != nil else { throw ValidationError("--exec needs --consumer NAME.") }
         guard id == nil || after == nil || revision != nil else {
             throw ValidationError("--after is “\(after!)”; with an id it must be a revision, a whole number.")
         }
@@ -123,7 +116,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
         CommandExit.done.exit()
     }
 
-    /// Events that cannot be acknowledged in time come again.
+    /// Events that are not acknowledged within two seconds will be delivered again.
     private func finish(_ progress: ConsumerProgress) async {
         await withTaskGroup(of: Void.self) { group in
             group.addTask { try? await progress.end() }
@@ -198,7 +191,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
         var pipe = PipedEvents()
         var pause = Self.pauses.lowerBound
         try await poll(every: .milliseconds(50)) {
-            // The command is ending and gives up the name.
+            // The command is ending and releases the consumer.
             guard shown.isOpen else { return false }
             if exec == nil, OutputReader.isProgram, OutputReader.isGone { await leave(progress) }
             // Must succeed before the worker gets more events.
@@ -207,7 +200,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             do {
                 if let exec, !batch.events.isEmpty {
                     guard try await run(exec, batch, shown, pause) else {
-                        reader.goBack()
+                        reader.rewind()
                         pause = min(pause * 2, Self.pauses.upperBound)
                         return true
                     }
@@ -228,12 +221,12 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
                     }
                     guard isShown else { return false }
                 }
-                reader.pass(batch.position)
+                reader.advance(to: batch.position)
                 progress.done(through: batch.position)
                 try await progress.acknowledgeIfDue()
             } catch {
                 // So that the rest of the batch is read again.
-                reader.goBack()
+                reader.rewind()
                 throw error
             }
             return batch.hasMore
@@ -267,10 +260,10 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     }
 }
 
-/// Writes events into a pipe one by one. When its reader takes an event, it has processed the one before.
+/// Writes events into a pipe one by one. An event counts as processed once the next one has been read.
 private struct PipedEvents {
-    /// The shard of the last event that the reader has taken, and the place before that event.
-    private var open: (shard: Int, place: LogCursor?)?
+    /// The shard of the last event that was read, and the cursor before that event.
+    private var unconfirmed: (shard: Int, cursor: LogCursor?)?
     /// A write has failed, as the reader has ended.
     private(set) var isBroken = false
 
@@ -282,17 +275,17 @@ private struct PipedEvents {
         for (offset, line) in lines.enumerated() {
             // Not through `StandardOutput`, which would end the process before the last acknowledgement.
             let isOpen = await shown.advance { isBroken = !writeAll(Array((line + "\n").utf8), to: STDOUT_FILENO) }
-            guard isOpen, !isBroken, await OutputReader.waitUntilTaken(while: { shown.isOpen }) else { return false }
+            guard isOpen, !isBroken, await OutputReader.waitUntilDrained(while: { shown.isOpen }) else { return false }
             let (before, shard) = (positions.position(behind: offset), batch.events[offset].shard)
-            open = (shard, before.places[shard])
-            reader.pass(positions.position(behind: offset + 1))
+            unconfirmed = (shard, before.places[shard])
+            reader.advance(to: positions.position(behind: offset + 1))
             reader.progress.done(through: before)
             try await reader.progress.acknowledgeIfDue()
-            if try await reader.hasMoved() { return false }
+            if try await reader.hasNewShards() { return false }
         }
-        reader.pass(batch.position)
+        reader.advance(to: batch.position)
         var done = batch.position
-        if let open { done.places[open.shard] = open.place }
+        if let unconfirmed { done.places[unconfirmed.shard] = unconfirmed.cursor }
         reader.progress.done(through: done)
         try await reader.progress.acknowledgeIfDue()
         return true
@@ -301,20 +294,20 @@ private struct PipedEvents {
 
 /// The revision or position up to which everything is printed.
 final class OutputPosition: Sendable {
-    private let place: Mutex<String?>
+    private let position: Mutex<String?>
     private let isWriting = Atomic(false)
     private let isClosed = Atomic(false)
 
-    init(_ place: String?) { self.place = Mutex(place) }
+    init(_ position: String?) { self.position = Mutex(position) }
 
-    /// - Parameter next: the place after what `write` prints; nil to keep the last one.
+    /// - Parameter next: the position after what `write` prints; nil to keep the last one.
     /// - Returns: false, without calling `write`, after `close`.
     func advance(to next: String? = nil, _ write: () async throws -> Void) async rethrows -> Bool {
         isWriting.store(true, ordering: .sequentiallyConsistent)
         defer { isWriting.store(false, ordering: .sequentiallyConsistent) }
         guard isOpen else { return false }
         try await write()
-        if let next { place.withLock { $0 = next } }
+        if let next { position.withLock { $0 = next } }
         return true
     }
 
@@ -329,6 +322,6 @@ final class OutputPosition: Sendable {
             rounds += 1
             try? await Task.sleep(for: .milliseconds(10))
         }
-        return place.withLock { $0 }
+        return position.withLock { $0 }
     }
 }

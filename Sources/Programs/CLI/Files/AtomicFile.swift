@@ -12,10 +12,9 @@ package enum AtomicFile {
     /// - Throws: 74, with the reason; then nothing has changed.
     package static func replace(_ bytes: [UInt8], at path: String, mode: mode_t) throws(CommandFailure) {
         let target = try DurableFile.resolved(path)
-        let former = FileProperties(target)
+        let former = Paths.status(of: target)
         // Devices and pipes are written to, not replaced.
-        if let former, !former.isRegular { return try DurableFile.write(bytes, to: path) }
-        let folder = DurableFile.parent(of: target)
+        if let former, former.st_mode & S_IFMT != S_IFREG { return try DurableFile.write(bytes, to: path) }
         let draft = "\(target).\(Drafts.name(for: purpose))"
         // Before it exists, as a signal may arrive at any time.
         Drafts.add(draft)
@@ -23,10 +22,10 @@ package enum AtomicFile {
         let file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard file >= 0 else {
             let code = errno
-            let isClosed = [EACCES, EPERM, EROFS].contains(code)
+            let isDenied = [EACCES, EPERM, EROFS].contains(code)
             let error = DurableFile.failed(path, at: draft, code)
             // The folder may not allow new files, if the file is mounted separately or only the file is writable.
-            guard isClosed, former != nil, access(target, W_OK) == 0 else { throw error }
+            guard isDenied, former != nil, access(target, W_OK) == 0 else { throw error }
             return try DurableFile.write(bytes, to: path)
         }
         var isDone = false
@@ -35,21 +34,22 @@ package enum AtomicFile {
             if !isDone { unlink(draft) }
         }
         try DurableFile.fill(file, bytes, path)
-        if let former, former.user != geteuid() || former.group != getegid() {
-            guard fchown(file, former.user, former.group) == 0 else {
+        if let former, former.st_uid != geteuid() || former.st_gid != getegid() {
+            guard fchown(file, former.st_uid, former.st_gid) == 0 else {
                 throw CommandFailure.cannotWrite(
                     "\(path) belongs to another user or group, and this user cannot preserve that "
                         + "(\(errorText())). It was not changed. Run the command as that user.")
             }
         }
         // After the owner, as changing that clears bits of the mode.
-        guard fchmod(file, former?.mode ?? mode) == 0, fsync(file) == 0 else { throw DurableFile.failed(path) }
+        let mode = former.map { $0.st_mode & 0o7777 } ?? mode
+        guard fchmod(file, mode) == 0, fsync(file) == 0 else { throw DurableFile.failed(path) }
         if Foundation.rename(draft, target) != 0 {
             guard errno == EBUSY else { throw DurableFile.failed(path) }
             return try DurableFile.write(bytes, to: path)
         }
         isDone = true
-        try DurableFile.flushFolder(folder)
+        try DurableFile.flushFolder(DurableFile.parent(of: target))
     }
 
     private static let purpose = "new"
@@ -59,30 +59,13 @@ package enum AtomicFile {
         guard let target = try? DurableFile.resolved(path) else { return }
         let folder = DurableFile.parent(of: target)
         let name = URL(fileURLWithPath: target).lastPathComponent
-        for entry in (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? [] {
+        for entry in Paths.entries(in: folder) {
             // Version 0.1 named them `tokens.json.1.new`.
             let isOld =
                 entry.hasPrefix(name + ".") && entry.hasSuffix(".new")
                 && Int32(entry.dropFirst(name.count + 1).dropLast(4)) != nil
             if isOld || Drafts.isName(entry, prefix: name + ".", purpose: purpose) { unlink(folder + "/" + entry) }
         }
-    }
-}
-
-/// The properties that a replacement keeps.
-private struct FileProperties {
-    var user: uid_t
-    var group: gid_t
-    var mode: mode_t
-    var isRegular: Bool
-
-    /// Nil if the file does not exist.
-    init?(_ path: String) {
-        guard let attributes = try? FileManager.default.attributesOfItem(atPath: path) else { return nil }
-        isRegular = attributes[.type] as? FileAttributeType == .typeRegular
-        user = (attributes[.ownerAccountID] as? NSNumber)?.uint32Value ?? geteuid()
-        group = (attributes[.groupOwnerAccountID] as? NSNumber)?.uint32Value ?? getegid()
-        mode = (attributes[.posixPermissions] as? NSNumber).map { mode_t($0.uint16Value) & 0o7777 } ?? 0o600
     }
 }
 
@@ -97,11 +80,11 @@ package enum FileLock {
     ///
     /// Waits without a deadline, as a long queue may still make progress.
     /// - Parameters:
-    ///   - quietTime: after this time, `tell` is called once.
-    ///   - tell: explains the wait.
+    ///   - quietTime: after this time, `report` is called once.
+    ///   - report: prints why the command waits.
     /// - Throws: what `body` throws, and 74 for a folder that cannot be opened.
     package static func holding<Value>(
-        _ folder: String, quietTime: Duration = quietTime, tell: (String) -> Void = StandardError.line,
+        _ folder: String, quietTime: Duration = quietTime, report: (String) -> Void = StandardError.line,
         _ body: () throws(CommandFailure) -> Value
     ) throws(CommandFailure) -> Value {
         let descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -113,7 +96,7 @@ package enum FileLock {
             let code = errno
             if code == EINTR { continue }
             guard code == EWOULDBLOCK else {
-                // The file system does not support locks, so commands are not kept apart.
+                // The file system does not support locks, so the command runs without one.
                 guard code == EOPNOTSUPP || code == ENOLCK || code == EBADF else {
                     throw DurableFile.failed(folder, code)
                 }
@@ -121,36 +104,11 @@ package enum FileLock {
             }
             if ContinuousClock.now - begun >= quietTime {
                 hasReported = true
-                tell("Waiting for another command that changes files in \(folder).")
+                report("Waiting for another command that changes files in \(folder).")
             } else {
                 usleep(pauseMicroseconds)
             }
         }
         return try body()
-    }
-}
-
-/// Reads a file to its end; also a pipe, which has no size (`<(…)` in a shell).
-enum WholeFile {
-    enum ReadError: Error {
-        /// With the system's error number.
-        case unreadable(Int32)
-        case tooLong
-    }
-
-    static func read(_ path: String, bytesMax: Int) throws(ReadError) -> [UInt8] {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw .unreadable(errno) }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 64 << 10)
-        while true {
-            let count = Foundation.read(file, &chunk, chunk.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw .unreadable(errno) }
-            if count == 0 { return bytes }
-            bytes += chunk[..<count]
-            guard bytes.count <= bytesMax else { throw .tooLong }
-        }
     }
 }

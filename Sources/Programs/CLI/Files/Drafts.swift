@@ -3,7 +3,8 @@ import Foundation
 import HoldfastPrimitives
 import Synchronization
 
-/// Drafts of this process that are not complete. They are deleted when it ends, by an error, `exit` or a signal.
+/// Temporary files and folders that get their real name when they are complete. They are deleted when the process
+/// ends, also by a signal.
 ///
 /// After `kill -9` they stay until the next command of the same type deletes them; their names are never reused.
 enum Drafts {
@@ -20,8 +21,7 @@ enum Drafts {
     private static let state = Mutex(State())
     private static let signals = [SIGINT, SIGTERM, SIGHUP]
 
-    /// An unused name beside `path`, or in it. Process numbers are not enough, as they repeat, for example at every
-    /// start of a container.
+    /// A unique name. A process id is not enough, as it repeats at every start of a container.
     static func name(for purpose: String) -> String {
         "\(purpose)-\(getpid())-\(hexadecimal(UInt64.random(in: .min ... .max)))"
     }
@@ -45,7 +45,7 @@ enum Drafts {
         }
     }
 
-    /// Returns once the signal is handled. Before that it ends the process as usual, and there is nothing to delete.
+    /// Returns once the handler is installed. An earlier signal ends the process as usual, before any draft exists.
     private static func watch(_ number: Int32) -> any DispatchSourceSignal {
         let isWatched = DispatchSemaphore(value: 0)
         let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
@@ -107,7 +107,7 @@ enum Drafts {
 
     private static let attemptsMax = 100
 
-    /// A command whose draft is being deleted reports no error: the signal ends it.
+    /// Blocks while a signal is ending the process, so that errors caused by deleted drafts are not reported.
     static func yieldToSignal() {
         while state.withLock({ $0.isEnding }) { usleep(10_000) }
     }

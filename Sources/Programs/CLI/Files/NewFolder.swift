@@ -31,10 +31,10 @@ final class NewFolder {
         self.path = trimmed
         self.purpose = purpose
         let name = Drafts.name(for: purpose)
-        var isFolder: ObjCBool = false
-        isInside = FileManager.default.fileExists(atPath: trimmed, isDirectory: &isFolder)
-        if isInside {
-            guard isFolder.boolValue else { throw .usage("\(path) is a file, not a folder") }
+        let status = Paths.status(of: trimmed)
+        isInside = status != nil
+        if let status {
+            guard status.st_mode & S_IFMT == S_IFDIR else { throw .usage("\(path) is a file, not a folder") }
             draft = "\(trimmed)/.\(name)"
         } else {
             if (try? FileManager.default.destinationOfSymbolicLink(atPath: trimmed)) != nil {
@@ -48,7 +48,7 @@ final class NewFolder {
         if isInside {
             try requireEmpty()
         } else {
-            try DurableFile.makeFolder(DurableFile.parent(of: trimmed), otherwise: "Name another place.")
+            try DurableFile.makeFolder(DurableFile.parent(of: trimmed), otherwise: "Name another folder.")
         }
         try createDraft()
     }
@@ -73,10 +73,10 @@ final class NewFolder {
         repeat {
             guard mkdir(draft, 0o700) == 0 else {
                 let code = errno
-                let place = isInside ? path : DurableFile.parent(of: path)
+                let parent = isInside ? path : DurableFile.parent(of: path)
                 throw CommandFailure(
                     .journal, DurableFile.name(code),
-                    "\(place) cannot be written: \(errorText(code)). Nothing was made. Let this user write "
+                    "\(parent) cannot be written: \(errorText(code)). Nothing was made. Let this user write "
                         + "there, or name an empty folder that is writable.")
             }
             if lock >= 0 { close(lock) }
@@ -105,9 +105,8 @@ final class NewFolder {
     }
 
     private func moveFilesUp() throws(CommandFailure) {
-        let content = (try? FileManager.default.contentsOfDirectory(atPath: draft)) ?? []
         func order(_ name: String) -> Int { Self.last.firstIndex(of: name).map { $0 + 1 } ?? 0 }
-        for name in content.sorted(by: { (order($0), $0) < (order($1), $1) }) {
+        for name in Paths.entries(in: draft).sorted(by: { (order($0), $0) < (order($1), $1) }) {
             if order(name) > 0 { try DurableFile.flushFolder(path) }
             guard !FileManager.default.fileExists(atPath: "\(path)/\(name)") else {
                 throw .usage("\(path)/\(name) was created meanwhile by another program: name a new folder")
@@ -118,13 +117,13 @@ final class NewFolder {
         try DurableFile.flushFolder(path)
     }
 
-    /// Explains a full disk: nothing was created, and no node waits for space.
+    /// Rewords the error for a full disk, as the journal's own message is about a running node.
     func explaining(_ error: any Error) -> any Error {
         guard let error = error as? JournalError, [.full, .noSpace].contains(error.code) else { return error }
         return CommandFailure(
             .journal, "full",
             "The disk is full: \(path) could not be written, and nothing was kept. Free space there, or name "
-                + "another place.")
+                + "another folder.")
     }
 
     /// Runs `body`, which writes the draft and moves it into place. Deletes the draft if it does not get that far.
@@ -141,8 +140,7 @@ final class NewFolder {
     /// Deletes drafts of killed processes for the same folder.
     private static func deleteStale(beside draft: String, prefix: String, purpose: String) {
         let folder = DurableFile.parent(of: draft)
-        for name in (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
-        where Drafts.isName(name, prefix: prefix, purpose: purpose) {
+        for name in Paths.entries(in: folder) where Drafts.isName(name, prefix: prefix, purpose: purpose) {
             let stale = "\(folder)/\(name)"
             let descriptor = open(stale, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
             guard descriptor >= 0 else { continue }

@@ -1,4 +1,4 @@
-import ArgumentParser
+package import ArgumentParser
 import Foundation
 import HoldfastJSON
 import HoldfastPrimitives
@@ -6,16 +6,7 @@ import HoldfastPrimitives
 /// A whole number in an option, a variable or a file: `1000`, `+5`, `-3`, and, as in JSON, `1e3` or `10.0`.
 ///
 /// Fractions and numbers that do not fit are errors, never rounded.
-package struct WholeNumber: ExpressibleByArgument, Hashable, Sendable {
-    package let value: Int
-
-    init?(_ text: String) {
-        guard let value = Self.parse(text, as: Int.self) else { return nil }
-        self.value = value
-    }
-
-    package init?(argument: String) { self.init(argument) }
-
+enum WholeNumber {
     static func parse<Value: FixedWidthInteger & Decodable>(_ text: String, as _: Value.Type) -> Value? {
         if let value = Value(text) { return value }
         let isPlus = text.hasPrefix("+")
@@ -29,9 +20,36 @@ package struct WholeNumber: ExpressibleByArgument, Hashable, Sendable {
     }
 
     /// For an option's `transform`.
-    package static func option<Value: FixedWidthInteger & Decodable>(_ text: String) throws -> Value {
-        if let value = parse(text, as: Value.self) { return value }
-        throw ValidationError("it must be a whole number from \(Value.min) to \(Value.max).")
+    static func option<Value: FixedWidthInteger & Decodable>(_ text: String) throws -> Value {
+        try parse(text, in: Value.min...Value.max)
+    }
+
+    fileprivate static func parse<Value: FixedWidthInteger & Decodable>(_ text: String, in range: ClosedRange<Value>)
+        throws -> Value
+    {
+        if let value = parse(text, as: Value.self), range.contains(value) { return value }
+        throw ValidationError("it must be a whole number from \(range.lowerBound) to \(range.upperBound).")
+    }
+}
+
+/// Options whose value is a `WholeNumber`.
+extension Option {
+    package init(
+        wrappedValue: Value, number help: String, valueName: String = "n",
+        in range: ClosedRange<Value> = Value.min...Value.max
+    ) where Value: FixedWidthInteger & Decodable & Sendable {
+        self.init(wrappedValue: wrappedValue, help: ArgumentHelp(help, valueName: valueName)) {
+            (text: String) throws -> Value in
+            try WholeNumber.parse(text, in: range)
+        }
+    }
+
+    init<Number: FixedWidthInteger & Decodable & Sendable>(
+        number help: String, in range: ClosedRange<Number> = Number.min...Number.max
+    ) where Value == Number? {
+        self.init(help: ArgumentHelp(help, valueName: "n")) { (text: String) throws -> Number in
+            try WholeNumber.parse(text, in: range)
+        }
     }
 }
 

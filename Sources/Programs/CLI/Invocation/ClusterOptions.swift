@@ -1,6 +1,8 @@
 import ArgumentParser
 import Foundation
+import HoldfastDirectory
 import HoldfastEntities
+import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 import Logging
@@ -22,7 +24,7 @@ struct ClusterOptions: ParsableArguments {
 
     /// For one request.
     var limit: Duration { timeout?.duration ?? .seconds(10) }
-    /// For what copies data or waits for nodes.
+    /// For operations that copy data or wait for nodes.
     var longLimit: Duration { timeout?.duration ?? .seconds(60) }
 
     func addresses(environment: [String: String] = ProcessInfo.processInfo.environment) -> [String] {
@@ -42,6 +44,26 @@ struct ClusterOptions: ParsableArguments {
         let cluster = try await Cluster.connect(
             to: addresses(), timeout: timeout ?? limit, tls: try tls.files(), logger: .silent)
         return try await cluster.closing(after: body)
+    }
+
+    /// Connects to the cluster for a change that `cluster log` records.
+    func act<Value>(_ body: (LocalOperator) async throws -> Value) async throws -> Value {
+        try await withCluster { try await body(LocalOperator(cluster: $0, timeout: limit)) }
+    }
+}
+
+/// Changes a cluster on behalf of the command line's user, and records that in `cluster log`.
+struct LocalOperator: ClusterOperator {
+    let cluster: any ClusterAccess
+    let timeout: Duration
+
+    func audit(_ action: String, _ subject: String) async {
+        do {
+            let act = OperatorAct(source: OperatorAct.localSource, action: action, subject: subject)
+            try await cluster.record(act, timeout: timeout)
+        } catch {
+            StandardError.line("warning: this was done, but may be missing in `cluster log`: \(error.message)")
+        }
     }
 }
 
@@ -76,9 +98,9 @@ struct TLSOptions: ParsableArguments {
     var tlsKey: String?
 
     /// Nil without TLS.
-    func files(environment: [String: String] = ProcessInfo.processInfo.environment) throws(CommandFailure) -> TLSFiles?
-    {
-        try TLSFiles(
+    func files() throws(CommandFailure) -> TLSFiles? {
+        let environment = ProcessInfo.processInfo.environment
+        return try TLSFiles(
             tlsCa ?? environment.nonEmpty("HOLDFAST_TLS_CA"),
             tlsCertificate ?? environment.nonEmpty("HOLDFAST_TLS_CERTIFICATE"),
             tlsKey ?? environment.nonEmpty("HOLDFAST_TLS_KEY"))

@@ -13,30 +13,25 @@ struct Invocation {
 
     init(_ arguments: [String]) { self.arguments = arguments }
 
-    /// Whether errors must be JSON. Not by the parser, as the arguments themselves may be wrong.
+    /// Whether errors must be JSON. Found without the parser, as the arguments may be invalid.
     var wantsJSON: Bool { arguments.prefix { $0 != "--" }.contains("--json") }
 
     func run() async -> CommandExit {
         do {
             try RawText.validate()
-            let command = try HoldfastCommand.parseAsRoot(arguments)
-            StandardOutput.expect(command)
-            try await Self.run(command)
+            var command = try HoldfastCommand.parseAsRoot(arguments)
+            StandardOutput.prepare(for: command)
+            if var asynchronous = command as? any AsyncParsableCommand {
+                try await asynchronous.run()
+            } else {
+                try command.run()
+            }
             StandardOutput.flush()
             return .done
         } catch {
             Drafts.yieldToSignal()
             StandardOutput.flush()
             return report(error)
-        }
-    }
-
-    private static func run(_ command: some ParsableCommand) async throws {
-        var command = command
-        if var asynchronous = command as? any AsyncParsableCommand {
-            try await asynchronous.run()
-        } else {
-            try command.run()
         }
     }
 
@@ -100,7 +95,6 @@ extension CommandExit {
 package typealias CommandFailure = OperationFailure
 
 extension CommandFailure {
-
     /// The command may have taken effect.
     init(unknown failure: Failure, requestID: String) {
         self.init(.outcomeUnknown, "outcome-unknown", failure.message, requestID: requestID)
@@ -115,7 +109,7 @@ extension CommandFailure {
     }
 }
 
-/// The arguments and variables as bytes. The standard library replaces invalid UTF-8, which could make two names equal.
+/// Refuses arguments and variables that are not UTF-8. Swift would repair them, which could make two names equal.
 enum RawText {
     static func validate() throws(CommandFailure) {
         for position in 1..<max(1, Int(CommandLine.argc)) {
@@ -131,15 +125,12 @@ enum RawText {
         }
     }
 
-    private static func bytes(_ text: UnsafePointer<CChar>) -> [UInt8] {
-        UnsafeRawBufferPointer(start: text, count: strlen(text)).map { $0 }
-    }
+    private static func isUTF8(_ text: UnsafePointer<CChar>) -> Bool { String(validatingCString: text) != nil }
 
-    static func isUTF8(_ text: UnsafePointer<CChar>) -> Bool { String(validating: bytes(text), as: UTF8.self) != nil }
-
-    /// Shows other bytes than ASCII as `\\xe9`.
+    /// Escapes bytes that are not printable ASCII: `\xe9`.
     private static func shown(_ text: UnsafePointer<CChar>) -> String {
-        bytes(text).map { (0x20..<0x7F).contains($0) ? String(UnicodeScalar($0)) : "\\x" + String($0, radix: 16) }
+        UnsafeRawBufferPointer(start: text, count: strlen(text))
+            .map { (0x20..<0x7F).contains($0) ? String(UnicodeScalar($0)) : "\\x" + String($0, radix: 16) }
             .joined()
     }
 }
@@ -169,11 +160,11 @@ struct UnknownCommand: Hashable {
         return nil
     }
 
-    /// Every command of ours sets its name.
+    /// All our commands set their names.
     private static func name(of configuration: CommandConfiguration) -> String { configuration.commandName ?? "" }
 
     /// Whether `holdfast` has it, but not this program.
-    private var isOfHoldfast: Bool {
+    private var isBuiltInOnly: Bool {
         // `certificates` is only in the binary `holdfast`.
         !group.contains(" ")
             && (word == "certificates"
@@ -181,7 +172,7 @@ struct UnknownCommand: Hashable {
     }
 
     var message: String {
-        if isOfHoldfast {
+        if isBuiltInOnly {
             return
                 "“\(word)” is a command of holdfast itself: `swift run holdfast \(word)` builds and runs it in "
                 + "a package that uses Holdfast."

@@ -12,21 +12,12 @@ enum Interruption {
         end: @escaping @Sendable () async -> Void
     ) async throws {
         do {
-            try await withThrowingTaskGroup(of: Bool.self) { group in
-                group.addTask {
-                    await handle { code in
-                        await end()
-                        StandardOutput.flush()
-                        Foundation.exit(exitCode ?? code)
-                    }
-                    return false
+            try await withSignalHandler(body) {
+                await handle { code in
+                    await end()
+                    StandardOutput.flush()
+                    Foundation.exit(exitCode ?? code)
                 }
-                group.addTask {
-                    try await body()
-                    return true
-                }
-                while let isDone = try await group.next(), !isDone {}
-                group.cancelAll()
             }
         } catch {
             await end()
@@ -52,6 +43,17 @@ enum Interruption {
     }
 }
 
+/// Runs `handler` concurrently with `body`, and cancels it when `body` ends.
+func withSignalHandler(
+    _ body: @escaping @Sendable () async throws -> Void, handler: @escaping @Sendable () async -> Void
+) async throws {
+    try await withThrowingTaskGroup(of: Void.self) { group in
+        group.addTask { await handler() }
+        defer { group.cancelAll() }
+        try await body()
+    }
+}
+
 /// Distinguishes a second signal from one that arrives twice.
 ///
 /// `timeout`, process managers and scripts signal a process and then its whole group; a terminal signals the group, and
@@ -74,37 +76,27 @@ struct SignalCounter {
 
 /// Set by the first signal; runs the registered actions.
 final class StopSignal: Sendable {
-    private struct State {
-        var isReceived = false
-        var actions: [@Sendable () -> Void] = []
-    }
-
-    private let state = Mutex(State())
+    /// Nil once the signal has arrived.
+    private let actions = Mutex<[@Sendable () -> Void]?>([])
 
     /// False if it was already set.
     @discardableResult
     func receive() -> Bool {
-        let actions: [@Sendable () -> Void]? = state.withLock { state in
-            guard !state.isReceived else { return nil }
-            state.isReceived = true
-            defer { state.actions = [] }
-            return state.actions
-        }
-        guard let actions else { return false }
-        for action in actions { action() }
+        guard let waiting = actions.withLock({ $0.take() }) else { return false }
+        for action in waiting { action() }
         return true
     }
 
     /// Runs `action` when the signal arrives, or at once if it has arrived.
     func onReceive(_ action: @escaping @Sendable () -> Void) {
-        let isReceived = state.withLock { state in
-            if !state.isReceived { state.actions.append(action) }
-            return state.isReceived
+        let isReceived = actions.withLock { actions in
+            actions?.append(action)
+            return actions == nil
         }
         if isReceived { action() }
     }
 
-    var isReceived: Bool { state.withLock { $0.isReceived } }
+    var isReceived: Bool { actions.withLock { $0 == nil } }
 }
 
 /// Runs the registered actions on SIGHUP.

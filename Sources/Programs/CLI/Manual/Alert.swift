@@ -6,7 +6,7 @@ struct Alert {
     var name: String
     var problem: ProblemType?
     var severity: String
-    /// How long the expression must hold, as Prometheus writes it.
+    /// How long the expression must be true, in Prometheus' notation.
     var delay: String
     var expression: String
     var summary: String
@@ -15,7 +15,7 @@ struct Alert {
     /// The labels that the nodes of one cluster share.
     private static let cluster = "job, namespace"
 
-    /// One for each type of problem, and some for what no node can see at one moment.
+    /// One for each type of problem, and some that need a history or an outside view.
     static let all: [Alert] =
         ProblemType.allCases.map(Alert.init) + [
             Alert(

@@ -3,7 +3,7 @@ import Foundation
 import HoldfastJSON
 import HoldfastOperations
 
-struct ManualCommand: ParsableCommand {
+struct ManualCommand: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "manual",
         abstract: "Print the manual page, or a page of the reference.",
@@ -20,7 +20,9 @@ struct ManualCommand: ParsableCommand {
         let formatter = DateFormatter()
         formatter.locale = Locale(identifier: "en_US_POSIX")
         formatter.dateFormat = "MMMM d, yyyy"
-        for line in ManualPage(try .root(), date: formatter.string(from: Date())).lines { StandardOutput.line(line) }
+        for line in ManualPage(root: try .root(), date: formatter.string(from: Date())).lines {
+            StandardOutput.line(line)
+        }
     }
 }
 
@@ -65,7 +67,7 @@ struct CommandHelp: Decodable {
         arguments?.filter { $0.shouldDisplay && !["help", "version"].contains($0.preferredName?.name) } ?? []
     }
 
-    /// Of the program that runs.
+    /// Describes the running program.
     static func root() throws -> CommandHelp {
         try JSON.decode(Dump.self, from: Array(HoldfastCommand._dumpHelp().utf8)).command
     }
@@ -73,13 +75,8 @@ struct CommandHelp: Decodable {
 
 /// Generates a manual page in mdoc(7) from the parser's description of the commands.
 struct ManualPage {
-    private let root: CommandHelp
-    private let date: String
-
-    init(_ root: CommandHelp, date: String) {
-        self.root = root
-        self.date = date
-    }
+    let root: CommandHelp
+    let date: String
 
     var lines: [String] {
         var lines = [

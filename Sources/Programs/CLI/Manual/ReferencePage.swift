@@ -53,7 +53,9 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             for each item (`--seed`); in a variable, commas separate the items.
             """,
             list(
-                Setting.all.map { ("`\($0.key)` (\($0.values)\($0.usual.map { "; default " + $0 } ?? ""))", $0.about) }),
+                Setting.all.map {
+                    ("`\($0.key)` (\($0.values)\($0.defaultText.map { "; default " + $0 } ?? ""))", $0.about)
+                }),
             "## Other variables",
             list(Setting.otherVariables.map { (code($0.0), $0.1) }),
         ]

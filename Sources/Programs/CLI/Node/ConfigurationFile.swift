@@ -15,7 +15,7 @@ struct ConfigurationFile {
     private static let bytesMax = 1 << 20
 
     /// By key, each of its setting's form.
-    /// - Throws: for a file that cannot be read, is not of its form, or has keys that are no settings.
+    /// - Throws: for a file that cannot be read, is invalid, or has unknown keys.
     func values() throws(CommandFailure) -> [String: any Sendable] {
         let bytes = try read()
         guard String(validating: bytes, as: UTF8.self) != nil else { throw unusable("it has bytes that are not UTF-8") }
@@ -66,7 +66,7 @@ struct ConfigurationFile {
         switch form {
         case .text, .word: return value.string
         case .flag: return value.bool
-        case .number: return WholeNumber(value.description)?.value
+        case .number: return WholeNumber.parse(value.description, as: Int.self)
         case .list:
             guard let array = value.array else { return nil }
             let texts = array.compactMap(\.string)
@@ -90,7 +90,7 @@ struct ConfigurationFile {
         switch form {
         case .text, .word: return node.null == nil ? node.scalar?.string : nil
         case .flag: return node.bool
-        case .number: return node.scalar.flatMap { WholeNumber($0.string)?.value }
+        case .number: return node.scalar.flatMap { WholeNumber.parse($0.string, as: Int.self) }
         case .list:
             guard let sequence = node.sequence else { return nil }
             let texts = sequence.compactMap { $0.scalar?.string }

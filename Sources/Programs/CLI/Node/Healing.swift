@@ -6,7 +6,7 @@ import HoldfastProtocol
 import Logging
 import ServiceLifecycle
 
-/// `--heal`: removes the earlier members at this node's address, which it was before it lost its folder.
+/// `--heal`: removes the members that this node was before it lost its folder, found by their address.
 ///
 /// It runs at every start, as a process may end between joining and removing. The removal is an ordinary one, so it
 /// changes no shard that lacks a majority.

@@ -9,12 +9,10 @@ import HoldfastProtocol
 import Logging
 
 struct NodeCommand: AsyncParsableCommand {
-    static var configuration: CommandConfiguration { configuration(of: .current) }
-
-    private static func configuration(of program: Program) -> CommandConfiguration {
+    static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: "node",
-            abstract: program.isBuiltIn
+            abstract: Program.current.isBuiltIn
                 ? "Run a node with the built-in counter kind." : "Run a node with the entities of this program.",
             discussion: """
                 On an empty folder, the node founds a new cluster, or joins the cluster of its --seed nodes, waiting \
@@ -37,14 +35,14 @@ struct NodeCommand: AsyncParsableCommand {
         let resolved = try options.resolve()
         let settings = resolved.settings
         if options.printConfig {
-            resolved.print(isJSON: output.json)
+            resolved.print(output)
             return try settings.check()
         }
         try settings.check()
         StandardError.writeInBackground()
         let program = Program.current
-        let logger = Logger(label: program.name) { label in
-            var handler = LineLogHandler(label: label, program: program)
+        let logger = Logger(label: program.name) { _ in
+            var handler = LineLogHandler(program: program)
             handler.logLevel = settings.logLevel ?? .info
             return handler
         }
@@ -120,8 +118,8 @@ struct NodeRepair: AsyncParsableCommand {
         defer { bar.end() }
         let done = try await NodeReplacement.replace(
             configuration, Program.current.kinds, replaces, timeout.duration,
-            { place in
-                if !output.json { StandardOutput.line("\(data) is set aside as \(place)") }
+            { path in
+                if !output.json { StandardOutput.line("\(data) is set aside as \(path)") }
                 StandardOutput.flush()
             },
             bar.show)

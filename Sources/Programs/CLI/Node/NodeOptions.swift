@@ -14,19 +14,17 @@ struct NodeOptions: ParsableArguments {
     @Flag(help: "Show every setting with its value and source, and exit.")
     var printConfig = false
 
-    /// The command line over the environment over the file over the defaults.
     func resolve(environment: [String: String] = ProcessInfo.processInfo.environment) throws(CommandFailure)
         -> ResolvedSettings
     {
-        try SettingSources(
-            options: given.values, environment: environment, file: config ?? environment.nonEmpty("HOLDFAST_CONFIG")
-        ).resolve()
+        try ResolvedSettings(
+            options: given.values, environment: environment, file: config ?? environment.nonEmpty("HOLDFAST_CONFIG"))
     }
 }
 
 /// An option for each setting.
 ///
-/// The parser finds a type's options by reflection and decodes them by name; both go by `Setting.all` here, in place of
+/// The parser finds a type's options by reflection and decodes them by name. Both use `Setting.all` here instead of
 /// properties.
 struct SettingOptions: ParsableArguments, CustomReflectable {
     /// What was given, by the setting's key.
@@ -79,12 +77,12 @@ extension Setting {
         }
     }
 
-    /// ` From 1 to 4096. Default: 10.`, as far as there is any of it.
+    /// ` From 1 to 4096. Default: 10.`, or the parts that apply.
     private var range: String {
         var text = ""
         if case .number(let range) = form { text += " From \(range.lowerBound) to \(range.upperBound)." }
         if case .word(let words) = form { text += " One of \(words.joined(separator: ", "))." }
-        if let usual, form != .flag { text += " Default: \(usual)." }
+        if let defaultText, form != .flag { text += " Default: \(defaultText)." }
         return text
     }
 

@@ -37,20 +37,11 @@ struct NodeRun: Sendable {
             configuration.tls == nil && httpPort?.configuration.tokensFile == nil
             ? [.sigterm, .sigint] : [.sigterm, .sigint, .sighup]
         let signals = await UnixSignalsSequence(trapping: trapped)
-        let reload = ReloadSignal()
-        try await withThrowingTaskGroup(of: Bool.self) { group in
-            let stop = StopSignal()
-            group.addTask {
-                await handle(signals, stop, reload)
-                return false
-            }
-            group.addTask {
-                try await serve(stop, reload)
-                return true
-            }
-            // The task for signals never ends by itself.
-            while let isDone = try await group.next(), !isDone {}
-            group.cancelAll()
+        let (stop, reload) = (StopSignal(), ReloadSignal())
+        try await withSignalHandler {
+            try await serve(stop, reload)
+        } handler: {
+            await handle(signals, stop, reload)
         }
     }
 
@@ -111,7 +102,7 @@ struct NodeRun: Sendable {
         if let gateway {
             services.append(.init(service: gateway, failureTerminationBehavior: .gracefullyShutdownGroup))
         }
-        // Added last, so that it ends first. If the gateway takes long to end, the shards are handed over all the same.
+        // Added last, so that it ends first. If the gateway takes long to end, the shards are still handed over.
         services.append(.init(service: application, failureTerminationBehavior: .gracefullyShutdownGroup))
         stop.onReceive { application.handOverInTime() }
         let group = ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: .silent))
@@ -152,7 +143,7 @@ struct NodeRun: Sendable {
             var isFirst = true
             while true {
                 do throws(Failure) {
-                    return try await register(kind, shards: try await wanted(kind.kind))
+                    return try await register(kind, shards: try await shardCount(of: kind.kind))
                 } catch {
                     guard [.unavailable, .timedOut, .overloaded].contains(error.code) else { throw error }
                     if isFirst {
@@ -168,7 +159,7 @@ struct NodeRun: Sendable {
             _ = try await node.entities(kind, shards: shards)
         }
 
-        private func wanted(_ kind: String) async throws(Failure) -> Int {
+        private func shardCount(of kind: String) async throws(Failure) -> Int {
             if let shards = run.shards { return shards }
             let map = try await node.clusterMap()
             return map.kinds.first { $0.name == kind }?.shards ?? NodeRun.shardsByDefault

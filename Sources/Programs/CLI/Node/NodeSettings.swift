@@ -51,7 +51,7 @@ struct NodeSettings {
         }
     }
 
-    /// Refuses now what would fail only once the folder is lost.
+    /// Checked at every start, as the mistake would otherwise only show once the folder is lost.
     private func checkHealing() throws(CommandFailure) {
         guard heal == true else { return }
         guard (seeds ?? []).count > (found == true ? 1 : 0) else {
@@ -124,22 +124,24 @@ struct NodeSettings {
     }
 }
 
-/// The sources of a node's settings, in their order of precedence: command line, environment, file, defaults.
-struct SettingSources {
-    /// By key, each of its setting's form.
-    var options: [String: any Sendable]
-    var environment: [String: String]
-    /// The configuration file.
-    var file: String?
+/// A node's settings, and where each comes from.
+struct ResolvedSettings {
+    private(set) var settings = NodeSettings()
+    /// By key.
+    private(set) var sources: [String: String] = [:]
+    /// Variables that look like misspelt settings. Others with our prefix belong to scripts.
+    let unknownVariables: [(variable: String, nearest: String)]
 
+    /// Options override the environment, which overrides the configuration file.
+    /// - Parameter options: by key, each of its setting's form.
     /// - Throws: for a file that cannot be used, and values of the wrong form, naming the source.
-    func resolve() throws(CommandFailure) -> ResolvedSettings {
+    init(options: [String: any Sendable], environment: [String: String], file: String?) throws(CommandFailure) {
         let entries = try file.map { file throws(CommandFailure) in try ConfigurationFile(path: file).values() } ?? [:]
-        var resolved = ResolvedSettings(settings: NodeSettings(), unknownVariables: unknownVariables)
+        unknownVariables = Self.misspeltVariables(in: environment)
         for setting in Setting.all {
             let value: any Sendable
             let source: String
-            var place: String?
+            var location: String?
             if let option = options[setting.key] {
                 (value, source) = (option, "--" + setting.option)
             } else if let text = environment.nonEmpty(setting.variable) {
@@ -149,52 +151,37 @@ struct SettingSources {
                 (value, source) = (read, setting.variable)
             } else if let entry = entries[setting.key] {
                 (value, source) = (entry, file ?? "")
-                place = "`\(setting.key)` in the configuration file \(source)"
+                location = "`\(setting.key)` in the configuration file \(source)"
             } else {
                 continue
             }
             if case .word(let words) = setting.form, let word = value as? String, !words.contains(word) {
-                throw .usage("\(place ?? source) is “\(word)”; it must be \(words.joined(separator: ", "))")
+                throw .usage("\(location ?? source) is “\(word)”; it must be \(words.joined(separator: ", "))")
             }
-            setting.put(&resolved.settings, value)
-            resolved.sources[setting.key] = source
+            setting.store(&settings, value)
+            sources[setting.key] = source
         }
-        return resolved
     }
 
-    /// Variables that look like misspelt settings. Others with our prefix belong to scripts.
-    private var unknownVariables: [(variable: String, nearest: String)] {
+    private static func misspeltVariables(in environment: [String: String]) -> [(variable: String, nearest: String)] {
         let prefix = Setting.variablePrefix
         let known = Setting.variables.sorted()
         let names = known.map { String($0.dropFirst(prefix.count)) }
         return environment.keys.sorted().filter { $0.hasPrefix(prefix) && !known.contains($0) }.compactMap { variable in
-            NearestName.of(String(variable.dropFirst(prefix.count)), among: names).map {
-                (variable, prefix + $0)
-            }
+            NearestName.of(String(variable.dropFirst(prefix.count)), among: names).map { (variable, prefix + $0) }
         }
     }
-}
 
-/// The settings and their sources.
-struct ResolvedSettings {
-    var settings: NodeSettings
-    /// By key.
-    var sources: [String: String] = [:]
-    var unknownVariables: [(variable: String, nearest: String)]
-
-    /// Prints what `--print-config` shows.
-    func print(isJSON: Bool) {
-        var table = TextTable(("SETTING", .left), ("VALUE", .left), ("SOURCE", .left))
-        for setting in Setting.all {
-            let text = setting.text(settings).map(Self.shown) ?? setting.usual
-            let source = sources[setting.key] ?? "default"
-            if isJSON {
-                StandardOutput.json(Line(setting: setting.key, value: text, source: source))
-            } else {
-                table.add(setting.key, text ?? "-", source)
-            }
+    /// For `--print-config`.
+    func print(_ output: OutputOptions) {
+        let lines = Setting.all.map {
+            Line(
+                setting: $0.key, value: $0.text(settings).map(Self.shown) ?? $0.defaultText,
+                source: sources[$0.key] ?? "default")
         }
-        if !isJSON { table.print() }
+        var table = TextTable(("SETTING", .left), ("VALUE", .left), ("SOURCE", .left))
+        for line in lines { table.add(line.setting, line.value ?? "-", line.source) }
+        output.show(lines, table: table)
     }
 
     private struct Line: Encodable {

@@ -15,11 +15,10 @@ struct Setting: Sendable {
     /// How help names the value; empty for a flag.
     let valueName: String
     let about: String
-    /// The default value, if there is one.
-    let usual: String?
+    let defaultText: String?
     let text: @Sendable (NodeSettings) -> String?
-    /// Takes a value of the setting's form.
-    let put: @Sendable (inout NodeSettings, any Sendable) -> Void
+    /// The value must have the setting's form.
+    let store: @Sendable (inout NodeSettings, any Sendable) -> Void
     let apply: @Sendable (NodeSettings, inout NodeParts) -> Void
 
     enum Form: Hashable, Sendable {
@@ -35,18 +34,21 @@ struct Setting: Sendable {
         _ key: String, _ field: Path<NodeSettings, Value?>, _ form: Form, _ valueName: String = "",
         sets target: Path<NodeParts, Value>, _ about: String
     ) {
-        let usual = Self.text(of: NodeParts()[keyPath: target])
-        self.init(key, field, form, valueName, usual: usual.isEmpty ? nil : usual, about) { $0[keyPath: target] = $1 }
+        let defaultText = Self.text(of: NodeParts()[keyPath: target])
+        self.init(key, field, form, valueName, defaultText: defaultText.isEmpty ? nil : defaultText, about) {
+            $0[keyPath: target] = $1
+        }
     }
 
-    /// - Parameter apply: nothing for what `NodeSettings` or `NodeCommand` reads itself.
+    /// - Parameter apply: omit it for settings that `NodeSettings` or `NodeCommand` reads directly.
     init<Value: Sendable>(
         _ key: String, _ field: Path<NodeSettings, Value?>, _ form: Form, _ valueName: String = "",
-        usual: String? = nil, _ about: String, apply: @escaping @Sendable (inout NodeParts, Value) -> Void = { _, _ in }
+        defaultText: String? = nil, _ about: String,
+        apply: @escaping @Sendable (inout NodeParts, Value) -> Void = { _, _ in }
     ) {
-        (self.key, self.form, self.valueName, self.about, self.usual) = (key, form, valueName, about, usual)
+        (self.key, self.form, self.valueName, self.about, self.defaultText) = (key, form, valueName, about, defaultText)
         text = { $0[keyPath: field].map(Self.text) }
-        put = { $0[keyPath: field] = $1 as? Value }
+        store = { $0[keyPath: field] = $1 as? Value }
         self.apply = { settings, parts in
             if let value = settings[keyPath: field] { apply(&parts, value) }
         }
@@ -95,7 +97,7 @@ extension Setting {
             "found", \.found, .flag, sets: \.node.foundsAsFirstSeed,
             "Set on all nodes of a new cluster: the first seed founds it once all seeds run on empty folders."),
         Setting(
-            "heal", \.heal, .flag, usual: "false",
+            "heal", \.heal, .flag, defaultText: "false",
             "After joining on an empty folder, remove the silent member that had this node's address."),
         Setting("name", \.name, .text, "name", sets: \.node.name, "The node's name; generated if not set."),
         Setting(
@@ -110,7 +112,7 @@ extension Setting {
             sets: \.node.engine.copyBytesPerSecondMax, "The most that the node sends to new replicas of its shards."),
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
-            usual: "what the cluster has, or \(NodeRun.shardsByDefault)",
+            defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
             "Shards of each kind; fixed once the kind is registered."),
         Setting(
             "retain", \.retain, .number(0...1 << 40), "entries",
@@ -126,12 +128,12 @@ extension Setting {
             "Write a shard's checkpoint after this many entries; a restart replays only later ones."),
         Setting(
             "entity-memory-bytes", \.entityMemoryBytes, .number(1 << 20...1 << 40), "bytes",
-            usual: "1/8 of the memory, up to 1 GiB",
+            defaultText: "1/8 of the memory, up to 1 GiB",
             "The memory for entities; the node reads those that do not fit from disk when it needs them."
         ) { $0.node.engine.entityMemoryBytes = $1 },
         Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
-            usual: Logger.Level.info.rawValue, "The lowest level that is logged."),
+            defaultText: Logger.Level.info.rawValue, "The lowest level that is logged."),
         Setting(
             "start-timeout-seconds", \.startTimeoutSeconds, time, "seconds",
             "How long a start waits for a full disk or a locked journal. Without it, as long as it takes."
@@ -196,7 +198,7 @@ extension Setting.Form: CustomStringConvertible {
         }
     }
 
-    /// The value that a variable has; nil for one of another form.
+    /// Parses a variable; nil if it has another form.
     func value(of text: String) -> (any Sendable)? {
         switch self {
         case .text, .word: text
@@ -206,17 +208,16 @@ extension Setting.Form: CustomStringConvertible {
             case "false", "no", "0": false
             default: nil
             }
-        case .number: WholeNumber(text)?.value
-        case .list: text.split(separator: ",", omittingEmptySubsequences: false).map(Self.trimmed)
+        case .number: WholeNumber.parse(text, as: Int.self)
+        case .list:
+            text.split(separator: ",", omittingEmptySubsequences: false).map {
+                $0.trimmingCharacters(in: .whitespacesAndNewlines)
+            }
         }
-    }
-
-    private static func trimmed(_ text: Substring) -> String {
-        text.trimmingCharacters(in: .whitespacesAndNewlines)
     }
 }
 
-/// What the settings are for: a node, and its gateway.
+/// The configurations that the settings change.
 struct NodeParts {
     var node = NodeConfiguration(dataDirectory: "")
     var gateway = GatewayConfiguration(address: "")

@@ -12,7 +12,7 @@ struct LineLogHandler: LogHandler {
 
     private let program: Program
 
-    init(label: String, program: Program = .builtIn) { self.program = program }
+    init(program: Program) { self.program = program }
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
@@ -43,16 +43,7 @@ struct LineLogHandler: LogHandler {
 
     /// Escapes control characters, as values may come from clients.
     private static func escaped(_ text: String) -> String {
-        guard text.unicodeScalars.contains(where: { Printable.isControl($0) }) else { return text }
-        var result = ""
-        for scalar in text.unicodeScalars {
-            if Printable.isControl(scalar) {
-                result += "\\u{" + String(scalar.value, radix: 16) + "}"
-            } else {
-                result.unicodeScalars.append(scalar)
-            }
-        }
-        return result
+        Printable.escaping(text) { "\\u{\($0)}" }
     }
 }
 
@@ -82,7 +73,7 @@ final class LogOutput: @unchecked Sendable {
         thread.start()
     }
 
-    /// Returns at once. Safe on any thread.
+    /// Does not block. Safe on any thread.
     func line(_ text: String) {
         condition.lock()
         defer { condition.unlock() }
@@ -114,11 +105,9 @@ final class LogOutput: @unchecked Sendable {
             var bytes = waiting
             if lost > 0 {
                 // After the lines that were accepted before.
-                bytes += Array(
-                    LineLogHandler.line(
-                        Date(), .warning, "log lines were lost: nobody read them in time", ["lines": "\(lost)"]
-                    ).utf8)
-                bytes.append(UInt8(ascii: "\n"))
+                let warning = LineLogHandler.line(
+                    Date(), .warning, "log lines were lost: nobody read them in time", ["lines": "\(lost)"])
+                bytes += (warning + "\n").utf8
             }
             (waiting, lost, isWriting) = ([], 0, true)
             condition.unlock()

@@ -5,7 +5,7 @@ import HoldfastOperations
 import HoldfastProcesses
 import Synchronization
 
-package struct OutputOptions: ParsableArguments {
+package struct OutputOptions: ParsableArguments, Sendable {
     @Flag(help: "Print JSON: one object, or one a line. Errors too, on standard error.")
     package var json = false
 
@@ -23,6 +23,19 @@ package struct OutputOptions: ParsableArguments {
     func show(_ items: [some Encodable], table: TextTable) {
         guard json else { return table.print() }
         for item in items { StandardOutput.json(item) }
+    }
+
+    /// Prints a step of a long command at once.
+    package func step(_ line: String, _ report: some Encodable) {
+        show(report, text: line)
+        StandardOutput.flush()
+    }
+
+    /// Prints the title of the next steps; nothing with `--json`.
+    package func heading(_ text: String, isFirst: Bool = false) {
+        guard !json else { return }
+        StandardOutput.line("\(isFirst ? "" : "\n")── \(text) ──")
+        StandardOutput.flush()
     }
 
     /// Shows a progress bar while `body` runs.
@@ -62,13 +75,13 @@ package enum StandardOutput {
         }
     }
 
-    /// If output cannot be written, a command that has changed something keeps its exit code. One that only shows
-    /// something ends here: with 0 if the reader has ended, as with `head`, else with 74.
+    /// If writing fails, a `ShowingCommand` exits: with 0 if the pipe is closed, as by `head`, else with 74. Other
+    /// commands continue and keep their exit code.
     static func flush() {
         let bytes = takeBuffer()
-        guard !bytes.isEmpty, !isLost.withLock({ $0 }), !writeAll(bytes, to: STDOUT_FILENO) else { return }
+        guard !bytes.isEmpty, !hasFailed.withLock({ $0 }), !writeAll(bytes, to: STDOUT_FILENO) else { return }
         let reason = errno
-        isLost.withLock { $0 = true }
+        hasFailed.withLock { $0 = true }
         if reason != EPIPE {
             StandardError.line("Error: standard output cannot be written: \(errorText(reason))")
         }
@@ -84,21 +97,17 @@ package enum StandardOutput {
 
     private static func takeBuffer() -> [UInt8] { buffer.withLock { exchange(&$0, with: []) } }
 
-    /// Whether writing has failed.
-    private static let isLost = Mutex(false)
+    private static let hasFailed = Mutex(false)
     private static let isOnlyResult = Mutex(false)
 
-    /// Stores whether the command only shows something.
-    static func expect(_ command: some ParsableCommand) {
-        let isShowing = command is any ShowingCommand
-        isOnlyResult.withLock { $0 = isShowing }
+    /// Call it before the command runs, for `flush`.
+    static func prepare(for command: some ParsableCommand) {
+        isOnlyResult.withLock { $0 = command is any ShowingCommand }
     }
 }
 
 /// A command whose output is its only result, so that it fails if that cannot be written.
 protocol ShowingCommand: ParsableCommand {}
-
-extension ManualCommand: ShowingCommand {}
 
 /// Standard error. Unbuffered; a node writes on a thread of its own.
 package enum StandardError {
@@ -122,22 +131,4 @@ package enum StandardError {
     static func write(_ text: String) { _ = writeAll(Array(text.utf8), to: STDERR_FILENO) }
 
     static var isTerminal: Bool { isatty(STDERR_FILENO) == 1 }
-}
-
-/// The output of commands that report steps as they happen: lines for people, or one JSON object a step.
-package struct StepOutput: Sendable {
-    private let isJSON: Bool
-
-    package init(isJSON: Bool) { self.isJSON = isJSON }
-
-    package func heading(_ text: String, isFirst: Bool = false) {
-        guard !isJSON else { return }
-        StandardOutput.line("\(isFirst ? "" : "\n")── \(text) ──")
-        StandardOutput.flush()
-    }
-
-    package func show(_ line: String, _ report: some Encodable) {
-        if isJSON { StandardOutput.json(report) } else { StandardOutput.line(line) }
-        StandardOutput.flush()
-    }
 }

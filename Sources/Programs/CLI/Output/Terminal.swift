@@ -38,20 +38,17 @@ enum TextStyle: String {
 enum Printable {
     /// - Parameter keepsLines: for this program's own text, which may have line breaks and tabs.
     static func text(_ text: String, keepsLines: Bool = false) -> String {
-        guard text.unicodeScalars.contains(where: { isControl($0, keepsLines) }) else { return text }
-        var result = ""
-        for scalar in text.unicodeScalars {
-            if isControl(scalar, keepsLines) {
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            } else {
-                result.unicodeScalars.append(scalar)
-            }
-        }
-        return result
+        escaping(text, keepsLines: keepsLines) { "\\u" + String(repeating: "0", count: 4 - $0.count) + $0 }
     }
 
-    static func isControl(_ scalar: Unicode.Scalar, _ keepsLines: Bool = false) -> Bool {
+    /// - Parameter escape: gets a control character's code in hexadecimal.
+    static func escaping(_ text: String, keepsLines: Bool = false, with escape: (String) -> String) -> String {
+        guard text.unicodeScalars.contains(where: { isControl($0, keepsLines) }) else { return text }
+        return text.unicodeScalars.map { isControl($0, keepsLines) ? escape(String($0.value, radix: 16)) : String($0) }
+            .joined()
+    }
+
+    private static func isControl(_ scalar: Unicode.Scalar, _ keepsLines: Bool) -> Bool {
         switch scalar.value {
         case 0x09, 0x0A: !keepsLines
         // Control characters: C0, DEL, C1.
@@ -63,8 +60,7 @@ enum Printable {
     }
 }
 
-/// A line on standard error that grows while something long is done. Silent when standard error is no terminal, and
-/// with `--json`.
+/// A progress bar on standard error. Silent with `--json`, and if standard error is not a terminal.
 ///
 /// ```
 /// copying  [##########··········]  50 %  512 of 1,024 MiB  3 s left
@@ -80,13 +76,24 @@ final class ProgressBar: Sendable {
         case bytes
         /// The counted things: `entries`.
         case count(String)
+
+        var name: String {
+            switch self {
+            case .bytes: "MiB"
+            case .count(let name): name
+            }
+        }
+
+        func text(_ value: Int64) -> String {
+            if case .bytes = self { grouped(value >> 20) } else { grouped(value) }
+        }
     }
 
     /// The time between updates.
     private static let interval = Duration.milliseconds(100)
     private static let cells = 20
 
-    init(_ label: String, _ unit: Unit, isQuiet: Bool) {
+    init(_ label: String, _ unit: Unit = .count("entries"), isQuiet: Bool) {
         self.label = label
         self.unit = unit
         isShown = !isQuiet && StandardError.isTerminal
@@ -112,13 +119,13 @@ final class ProgressBar: Sendable {
     }
 
     static func line(_ label: String, _ unit: Unit, _ done: Int64, of total: Int64?, after time: Duration) -> String {
-        guard let total, total > 0 else { return "\(label)  \(text(done, unit)) \(name(unit))" }
+        guard let total, total > 0 else { return "\(label)  \(unit.text(done)) \(unit.name)" }
         let done = min(max(done, 0), total)
         let share = Double(done) / Double(total)
         let filled = Int(share * Double(cells))
         let bar = String(repeating: "#", count: filled) + String(repeating: "·", count: cells - filled)
         var line =
-            "\(label)  [\(bar)]  \(Int(share * 100)) %  \(text(done, unit)) of \(text(total, unit)) \(name(unit))"
+            "\(label)  [\(bar)]  \(Int(share * 100)) %  \(unit.text(done)) of \(unit.text(total)) \(unit.name)"
         let seconds = time / .seconds(1)
         // An estimate from the first moments would be wrong.
         if seconds > 1, share > 0.01, share < 1 {
@@ -127,26 +134,14 @@ final class ProgressBar: Sendable {
         }
         return line
     }
+}
 
-    private static func name(_ unit: Unit) -> String {
-        switch unit {
-        case .bytes: "MiB"
-        case .count(let name): name
-        }
+/// `1,234,567`
+func grouped(_ value: some BinaryInteger) -> String {
+    var text = ""
+    for (position, digit) in String(value.magnitude).reversed().enumerated() {
+        if position > 0, position % 3 == 0 { text.append(",") }
+        text.append(digit)
     }
-
-    private static func text(_ value: Int64, _ unit: Unit) -> String {
-        if case .bytes = unit { return grouped(value >> 20) }
-        return grouped(value)
-    }
-
-    /// `1,234,567`
-    static func grouped(_ value: Int64) -> String {
-        var text = ""
-        for (position, digit) in String(value.magnitude).reversed().enumerated() {
-            if position > 0, position % 3 == 0 { text.append(",") }
-            text.append(digit)
-        }
-        return (value < 0 ? "-" : "") + String(text.reversed())
-    }
+    return (value < 0 ? "-" : "") + String(text.reversed())
 }

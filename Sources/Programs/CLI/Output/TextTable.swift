@@ -36,7 +36,7 @@ struct TextTable {
             var line = ""
             var blanksBefore = 0
             for (column, full) in cells.enumerated() {
-                let cell = Self.cut(full, to: widths[column])
+                let cell = Self.truncate(full, to: widths[column])
                 let blanks = widths[column] - cell.count
                 if alignments[column] == .right { blanksBefore += blanks }
                 if !cell.isEmpty {
@@ -67,7 +67,7 @@ struct TextTable {
         return widths
     }
 
-    private static func cut(_ cell: String, to width: Int) -> String {
+    private static func truncate(_ cell: String, to width: Int) -> String {
         cell.count <= width ? cell : cell.prefix(width - 1) + "…"
     }
 

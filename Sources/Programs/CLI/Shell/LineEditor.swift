@@ -25,22 +25,16 @@ struct LineEditor {
         return text.split(separator: "\n").suffix(historyMax).map(String.init)
     }
 
-    enum Input: Hashable {
-        case line(String)
-        case cancelled
-        case end
-    }
-
-    /// Blocks until a line is complete.
-    mutating func read() -> Input {
-        guard let terminal = RawTerminal() else { return .end }
+    /// Blocks until a line is complete. Empty after Ctrl-C; nil at the end of input.
+    mutating func read() -> String? {
+        guard let terminal = RawTerminal() else { return nil }
         defer { terminal.restore() }
         var line = EditedLine(history: history, words: words)
         var keys = KeyReader()
         draw(line)
         while let byte = terminal.read() {
-            guard let key = keys.take(byte) else { continue }
-            switch line.take(key) {
+            guard let key = keys.feed(byte) else { continue }
+            switch line.handle(key) {
             case .editing: draw(line)
             case .clear:
                 StandardError.write("\u{1B}[H\u{1B}[2J")
@@ -48,16 +42,16 @@ struct LineEditor {
             case .line(let text):
                 StandardError.write("\r\n")
                 remember(text)
-                return .line(text)
+                return text
             case .cancelled:
                 StandardError.write("^C\r\n")
-                return .cancelled
+                return ""
             case .end:
                 StandardError.write("\r\n")
-                return .end
+                return nil
             }
         }
-        return .end
+        return nil
     }
 
     /// Draws the line, scrolled so that the cursor is visible.
@@ -131,7 +125,7 @@ struct EditedLine {
         case complete
     }
 
-    enum Result: Hashable {
+    enum Action: Hashable {
         /// Still being typed.
         case editing
         case line(String)
@@ -160,7 +154,7 @@ struct EditedLine {
 
     var text: String { String(characters) }
 
-    mutating func take(_ key: Key) -> Result {
+    mutating func handle(_ key: Key) -> Action {
         switch key {
         case .character(let character):
             characters.insert(character, at: cursor)
@@ -179,7 +173,7 @@ struct EditedLine {
         case .cancel: return .cancelled
         case .endOfInput:
             if characters.isEmpty { return .end }
-            return take(.delete)
+            return handle(.delete)
         case .killToEnd: characters.removeSubrange(cursor...)
         case .killToStart:
             characters.removeSubrange(..<cursor)
@@ -222,18 +216,12 @@ struct EditedLine {
     }
 }
 
-extension String {
-    fileprivate func commonPrefix(with other: String) -> String {
-        String(zip(self, other).prefix { $0 == $1 }.map(\.0))
-    }
-}
-
 /// Converts a terminal's bytes to keys: UTF-8, control characters, and the escape sequences of common keys.
 struct KeyReader {
     private var bytes: [UInt8] = []
 
     /// The key that ends with this byte; nil if it is incomplete or unknown.
-    mutating func take(_ byte: UInt8) -> EditedLine.Key? {
+    mutating func feed(_ byte: UInt8) -> EditedLine.Key? {
         bytes.append(byte)
         if bytes[0] == 0x1B { return escape() }
         if byte < 0x20 || byte == 0x7F, bytes.count == 1 {

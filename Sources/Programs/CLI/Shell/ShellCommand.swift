@@ -22,11 +22,10 @@ struct ShellCommand: AsyncParsableCommand {
 
     func run() async throws {
         let isInteractive = isatty(STDIN_FILENO) == 1
-        let failure = try await cluster.withCluster { cluster in
+        try await cluster.withCluster { cluster in
             let interpreter = ShellInterpreter(cluster: cluster, timeout: self.cluster.limit, output: output)
-            return isInteractive ? await interact(interpreter) : try await runScript(interpreter)
+            if isInteractive { await interact(interpreter) } else { try await runScript(interpreter) }
         }
-        if let failure { throw failure }
     }
 
     private static func text(of line: [UInt8]) throws(CommandFailure) -> String {
@@ -41,13 +40,12 @@ struct ShellCommand: AsyncParsableCommand {
         return environment["HOME"].map { $0 + "/.holdfast_history" }
     }
 
-    private func interact(_ interpreter: ShellInterpreter) async -> CommandFailure? {
+    private func interact(_ interpreter: ShellInterpreter) async {
         var editor = LineEditor(
             prompt: "\(Program.current.name)> ", words: ShellInterpreter.verbs,
             historyFile: Self.historyFile(ProcessInfo.processInfo.environment))
         StandardError.line("Connected. `help` lists the commands; `quit` or Ctrl-D exits.")
-        while case let input = editor.read(), input != .end {
-            guard case .line(let line) = input else { continue }
+        while let line = editor.read() {
             do {
                 guard try await interpreter.run(line) else { break }
             } catch {
@@ -61,11 +59,10 @@ struct ShellCommand: AsyncParsableCommand {
             StandardOutput.flush()
         }
         editor.save()
-        return nil
     }
 
-    /// Runs all lines, and reports each error at once.
-    private func runScript(_ interpreter: ShellInterpreter) async throws -> CommandFailure? {
+    /// Runs all lines. Throws the last error, and prints the earlier ones.
+    private func runScript(_ interpreter: ShellInterpreter) async throws {
         var lines = try LineSource(path: nil)
         var last: CommandFailure?
         while let line = try lines.next() {
@@ -80,7 +77,7 @@ struct ShellCommand: AsyncParsableCommand {
             }
             StandardOutput.flush()
         }
-        return last
+        if let last { throw last }
     }
 }
 
@@ -123,6 +120,7 @@ struct ShellInterpreter {
         let words = try Self.words(line)
         guard let verb = words.first else { return true }
         let arguments = Array(words.dropFirst())
+        let payload = arguments.count > 3 ? arguments[3] : "{}"
         func require(_ counts: ClosedRange<Int>, _ usage: String) throws {
             guard counts.contains(arguments.count) else { throw CommandFailure.usage("usage: \(usage)") }
         }
@@ -140,13 +138,12 @@ struct ShellInterpreter {
             StandardOutput.line(String(decoding: state, as: UTF8.self))
         case "ask":
             try require(3...4, "ask KIND ID QUERY [JSON]")
-            let (reply, _) = try await entity(arguments).ask(
-                arguments[2], arguments.count > 3 ? arguments[3] : "{}", .linearizable)
+            let (reply, _) = try await entity(arguments).ask(arguments[2], payload, .linearizable)
             StandardOutput.line(String(decoding: reply, as: UTF8.self))
         case "send":
             try require(3...4, "send KIND ID COMMAND [JSON]")
             let receipt = try await entity(arguments).send(
-                arguments[2], arguments.count > 3 ? arguments[3] : "{}", requestID: UniqueID.random().description)
+                arguments[2], payload, requestID: UniqueID.random().description)
             StandardOutput.line(String(decoding: receipt.reply, as: UTF8.self))
         case "events" where Self.hasCounters && arguments.count == 1:
             try await events(of: arguments[0], kind: Counter.kind)
@@ -170,9 +167,7 @@ struct ShellInterpreter {
     }
 
     private func counter(_ id: String) async throws -> EntityReference<Counter> {
-        var counters = try await cluster.entities(Counter.self, timeout: timeout)
-        counters.timeout = timeout
-        return counters[id]
+        try await cluster.entities(Counter.self, timeout: timeout)[id]
     }
 
     private func increment(_ id: String, by text: String) async throws {
@@ -190,10 +185,10 @@ struct ShellInterpreter {
     }
 
     private func events(of id: String, kind: String) async throws {
-        var reading = EventReader(kind: kind, id: id, after: 0)
+        var reader = EventReader(kind: kind, id: id, after: 0)
         var last: [EntityEvent] = []
         while true {
-            let (events, isLast) = try await reading.next(of: cluster, timeout: timeout)
+            let (events, isLast) = try await reader.next(of: cluster, timeout: timeout)
             last = Array((last + events).suffix(Self.eventsMax))
             if isLast { break }
         }

@@ -26,7 +26,7 @@ struct CrashTestCommand: AsyncParsableCommand {
             callers goes through HTTP.
             """)
 
-    @Option(help: ArgumentHelp("How many nodes. Default: 3.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "How many nodes. Default: 3.", in: 1...9)
     var nodes = 3
 
     @Option(help: "How long faults go on.")
@@ -35,22 +35,18 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Which faults.", valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
     var faults: [Fault] = [.kill, .killall]
 
-    @Option(
-        help: ArgumentHelp(
-            "Decides which faults come when, and to whom. Default: a new one for each run.", valueName: "n"),
-        transform: WholeNumber.option)
+    @Option(number: "Decides which faults come when, and to whom. Default: a new one for each run.")
     var seed: UInt64?
 
     @Option(
-        help: ArgumentHelp(
-            "Faults follow each other after so many times less undisturbed load than usual. Default: 1.", valueName: "n"
-        ), transform: WholeNumber.option)
+        number: "Faults follow each other after so many times less undisturbed load than usual. Default: 1.",
+        in: 1...100)
     var pace: Int64 = 1
 
-    @Option(help: ArgumentHelp("Concurrent callers. Default: 24.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "Concurrent callers. Default: 24.", in: 1...10_000)
     var callers = 24
 
-    @Option(help: ArgumentHelp("Counters. Default: 200.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "Counters. Default: 200.", in: 1...1_000_000)
     var entities = 200
 
     @Option(
@@ -79,10 +75,6 @@ struct CrashTestCommand: AsyncParsableCommand {
     }
 
     func validate() throws {
-        guard (1...9).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 9.") }
-        guard (1...100).contains(pace) else { throw ValidationError("--pace must be from 1 to 100.") }
-        guard (1...10_000).contains(callers) else { throw ValidationError("--callers must be from 1 to 10000.") }
-        guard (1...1_000_000).contains(entities) else { throw ValidationError("--entities must be from 1 to 1000000.") }
         guard !faults.contains(.netns) || !faults.contains(where: \.needsRelay) else {
             throw ValidationError(
                 "netns needs nodes that reach each other without the relay that cut and delay need; run them one after the other."
@@ -96,10 +88,10 @@ struct CrashTestCommand: AsyncParsableCommand {
                 "an earlier program does not run the broken code of trap and loop; run them without --earlier.")
         }
         if let earlier, !FileManager.default.isExecutableFile(atPath: earlier) {
-            throw ValidationError("--earlier: \(earlier) is no program.")
+            throw ValidationError("--earlier: \(earlier) is not an executable file.")
         }
-        guard !faults.isEmpty else { throw ValidationError("--faults must name one at least.") }
-        if let folder, let content = try? FileManager.default.contentsOfDirectory(atPath: folder), !content.isEmpty {
+        guard !faults.isEmpty else { throw ValidationError("--faults must name at least one fault.") }
+        if let folder, !Paths.entries(in: folder).isEmpty {
             throw ValidationError("\(folder) is not empty; the nodes of a crash test start from nothing.")
         }
     }

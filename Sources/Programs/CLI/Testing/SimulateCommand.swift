@@ -19,23 +19,19 @@ struct SimulateCommand: AsyncParsableCommand {
               holdfast simulate --exhaustive        every state of a small group
             """)
 
-    @Option(help: ArgumentHelp("Run this one.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "Run this one.")
     var seed: UInt64?
 
-    @Option(
-        help: ArgumentHelp("Run so many, one after the other. Default: 100.", valueName: "n"),
-        transform: WholeNumber.option)
+    @Option(number: "Run so many, one after the other. Default: 100.", in: 1...100_000_000)
     var seeds: Int?
 
-    @Option(help: ArgumentHelp("The first of them. Default: 1.", valueName: "n"), transform: WholeNumber.option)
+    @Option(number: "The first of them. Default: 1.")
     var from: UInt64 = 1
 
     @Flag(help: "Instead: visit every state of a small group of three nodes, breadth first.")
     var exhaustive = false
 
-    @Option(
-        help: ArgumentHelp("With --exhaustive: steps from the first election. Default: 8.", valueName: "n"),
-        transform: WholeNumber.option)
+    @Option(number: "With --exhaustive: steps from the first election. Default: 8.", in: 1...30)
     var depth = 8
 
     @Flag(help: "Print each step of the run.")
@@ -50,13 +46,9 @@ struct SimulateCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        if let seeds, !(1...100_000_000).contains(seeds) {
-            throw ValidationError("--seeds must be from 1 to 100000000.")
-        }
         if seed != nil, seeds != nil { throw ValidationError("Give --seed or --seeds, not both.") }
         if verbose, seed == nil { throw ValidationError("--verbose needs --seed: it prints one run.") }
         if exhaustive, seed != nil || seeds != nil { throw ValidationError("--exhaustive has no seed.") }
-        guard (1...30).contains(depth) else { throw ValidationError("--depth must be from 1 to 30.") }
         guard from <= UInt64.max - 100_000_000 else { throw ValidationError("--from is too large.") }
     }
 
@@ -77,28 +69,26 @@ struct SimulateCommand: AsyncParsableCommand {
                 "release builds cannot break rules, so that no node ever does. A debug build of the sources can: "
                     + "swift run holdfast simulate --mutation \(mutation!)")
         }
-        if mutation == "all" { return try await AllMutations(wantsJSON: output.json).run() }
+        if mutation == "all" { return try await runAllMutations() }
         let mutation = try brokenRule()
         if exhaustive {
             var bounds = ExhaustiveBounds(mutation: mutation)
             bounds.depth = depth
-            return try ExhaustiveRun(bounds: bounds, wantsJSON: output.json).run()
+            return try runExhaustively(bounds)
         }
         if let seed {
-            try SingleRun(seed: seed, mutation: mutation, isVerbose: verbose, output: output).run()
+            try runOne(seed, mutation)
         } else {
-            try ManyRuns(count: seeds ?? 100, from: from, mutation: mutation, output: output).run()
+            try runMany(count: seeds ?? 100, mutation)
         }
     }
 }
 
-/// `simulate --mutation all`: every rule broken in turn, at the seed that is known to show it.
+/// `--mutation all`: breaks each rule, at the seed that is known to detect it.
 ///
-/// Each in a process of its own, as an assertion of the core may be what notices.
-private struct AllMutations {
-    var wantsJSON: Bool
-
-    private struct Found: Encodable {
+/// Each run is a process of its own, as an assertion may end it.
+extension SimulateCommand {
+    private struct MutationResult: Encodable {
         var mutation: String
         var rule: String
         var seed: UInt64
@@ -106,14 +96,14 @@ private struct AllMutations {
         var byWhat: String
     }
 
-    func run() async throws {
-        var results: [Found] = []
+    private func runAllMutations() async throws {
+        var results: [MutationResult] = []
         for mutation in Mutation.all {
             let found = try await check(mutation)
             results.append(found)
-            if wantsJSON { StandardOutput.json(found) }
+            if output.json { StandardOutput.json(found) }
         }
-        if !wantsJSON {
+        if !output.json {
             var table = TextTable(("mutation", .left), ("seed", .right), ("caught by", .left))
             for found in results {
                 table.add(found.mutation, "\(found.seed)", found.isCaught ? found.byWhat : "NOTHING")
@@ -129,7 +119,7 @@ private struct AllMutations {
         }
     }
 
-    private func check(_ mutation: Mutation) async throws -> Found {
+    private func check(_ mutation: Mutation) async throws -> MutationResult {
         let child: ChildProcess
         do throws(ChildError) {
             child = try ChildProcess.start(
@@ -142,12 +132,12 @@ private struct AllMutations {
         }
         let exit = await child.waitForExit(timeout: .seconds(60))
         let isCaught = exit != .code(CommandExit.done.rawValue) && exit != .code(CommandExit.usage.rawValue)
-        return Found(
+        return MutationResult(
             mutation: mutation.name, rule: mutation.rule, seed: mutation.seed, isCaught: isCaught,
             byWhat: violation(in: child.output) ?? "an assertion of the core")
     }
 
-    /// The first words of what the run said; nil if it could not say anything any more.
+    /// The start of the violation that a run printed; nil if it crashed before that.
     private func violation(in output: String) -> String? {
         guard let start = output.range(of: "\"violation\":\"") else { return nil }
         let text = output[start.upperBound...].prefix { $0 != "\"" }
@@ -155,37 +145,29 @@ private struct AllMutations {
     }
 }
 
-/// `simulate --exhaustive`: every state of a small group, and how many there were.
-private struct ExhaustiveRun {
-    var bounds: ExhaustiveBounds
-    var wantsJSON: Bool
-
-    func run() throws {
+/// `--exhaustive`: visits every state of a small group.
+extension SimulateCommand {
+    private func runExhaustively(_ bounds: ExhaustiveBounds) throws {
         var check = ExhaustiveCheck(bounds)
         let clock = ContinuousClock()
         let start = clock.now
         check.run()
         let seconds = (clock.now - start) / .seconds(1)
-        if wantsJSON {
-            StandardOutput.json(Summary(check, seconds))
-        } else {
-            StandardOutput.line(
-                "3 nodes, \(bounds.commands) commands, \(bounds.crashes) crash, \(bounds.cuts) cut, \(bounds.timeouts) timers, "
-                    + "up to \(bounds.depth) steps after the first election")
-            StandardOutput.line("states by distance: \(check.levels.map(String.init).joined(separator: " "))")
-            StandardOutput.line(
-                "\(check.states) states, \(check.steps) steps, \(check.committing) states with something committed, "
-                    + "\(check.reelecting) with leaders of several terms, in \((seconds * 10).rounded() / 10) s")
-            StandardOutput.line(
-                check.isComplete
-                    ? "all states within the bounds were visited"
-                    : "the bound of \(bounds.statesMax) states was reached")
-            if check.violation == nil { StandardOutput.line("every rule held") }
-        }
+        var lines: [String] = [
+            "3 nodes, \(bounds.commands) commands, \(bounds.crashes) crash, \(bounds.cuts) cut, \(bounds.timeouts) timers, "
+                + "up to \(bounds.depth) steps after the first election",
+            "states by distance: \(check.levels.map(String.init).joined(separator: " "))",
+            "\(check.states) states, \(check.steps) steps, \(check.committing) states with something committed, "
+                + "\(check.reelecting) with leaders of several terms, in \((seconds * 10).rounded() / 10) s",
+            check.isComplete
+                ? "all states within the bounds were visited" : "the bound of \(bounds.statesMax) states was reached",
+        ]
+        if check.violation == nil { lines.append("every rule held") }
+        output.show(ExhaustiveSummary(check, seconds), lines: lines)
         if let violation = check.violation { throw CommandFailure(.journal, "rule-broken", violation) }
     }
 
-    private struct Summary: Encodable {
+    private struct ExhaustiveSummary: Encodable {
         var passed: Bool
         var isComplete: Bool
         var states: Int

@@ -5,18 +5,13 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastSimulator
 
-/// `simulate --seed`: one run, and what happened in it.
-struct SingleRun {
-    var seed: UInt64
-    var mutation: Mutation?
-    var isVerbose: Bool
-    var output: OutputOptions
-
-    func run() throws {
+/// `--seed`: one run.
+extension SimulateCommand {
+    func runOne(_ seed: UInt64, _ mutation: Mutation?) throws {
         SeedTrap.watch(seed, command: replayCommand(seed, mutation))
-        let trace: ((String) -> Void)? = isVerbose ? { StandardOutput.line($0) } : nil
+        let trace: ((String) -> Void)? = verbose ? { StandardOutput.line($0) } : nil
         let report = Simulation(seed: seed, mutation: mutation, trace: trace).run()
-        output.show(Summary(report), lines: lines(report))
+        output.show(RunSummary(report), lines: lines(report))
         if let violation = report.violation {
             throw CommandFailure(.journal, "rule-broken", "seed \(seed): \(violation)")
         }
@@ -38,7 +33,7 @@ struct SingleRun {
         ]
     }
 
-    private struct Summary: Encodable {
+    private struct RunSummary: Encodable {
         var seed: UInt64
         var passed: Bool
         var violation: String?
@@ -70,7 +65,7 @@ private func replayCommand(_ seed: UInt64, _ mutation: Mutation? = nil) -> Strin
     "holdfast simulate --seed \(seed) --verbose" + (mutation.map { " --mutation \($0.name)" } ?? "")
 }
 
-/// How often something came about.
+/// How often a fault or hazard occurred.
 private struct NamedCount: Encodable {
     var name: String
     var count: Int
@@ -84,14 +79,9 @@ private struct NamedCount: Encodable {
     }
 }
 
-/// `simulate --seeds`: many runs, how fast they went, and how often each hazard came about.
-struct ManyRuns {
-    var count: Int
-    var from: UInt64
-    var mutation: Mutation?
-    var output: OutputOptions
-
-    func run() throws {
+/// `--seeds`: many runs, with their speed and the counts of hazards.
+extension SimulateCommand {
+    func runMany(count: Int, _ mutation: Mutation?) throws {
         var campaign = Campaign()
         let clock = ContinuousClock()
         let start = clock.now
@@ -112,7 +102,7 @@ struct ManyRuns {
         }
         if StandardError.isTerminal { StandardError.write("\r\u{1B}[K") }
         let seconds = (clock.now - start) / .seconds(1)
-        output.show(Summary(campaign, from, seconds), lines: lines(campaign, seconds))
+        output.show(CampaignSummary(campaign, from, seconds), lines: lines(campaign, seconds))
         try conclude(campaign)
     }
 
@@ -139,7 +129,7 @@ struct ManyRuns {
 
     private func rounded(_ value: Double) -> String { "\((value * 10).rounded() / 10)" }
 
-    private struct Summary: Encodable {
+    private struct CampaignSummary: Encodable {
         var runs: Int
         var from: UInt64
         var passed: Bool
@@ -148,12 +138,12 @@ struct ManyRuns {
         var steps: UInt64
         var operations: Int
         var committed: Int
-        var failures: [Failure]
+        var failures: [FailedRun]
         var blindSpots: [String]
         var faults: [NamedCount]
         var hazards: [NamedCount]
 
-        struct Failure: Encodable {
+        struct FailedRun: Encodable {
             var seed: UInt64
             var violation: String
             var replay: String
@@ -169,7 +159,7 @@ struct ManyRuns {
             operations = campaign.operations
             committed = campaign.committed
             failures = campaign.failures.map {
-                Failure(seed: $0.seed, violation: $0.violation ?? "", replay: replayCommand($0.seed))
+                FailedRun(seed: $0.seed, violation: $0.violation ?? "", replay: replayCommand($0.seed))
             }
             blindSpots = campaign.runs < Campaign.runsForHazards ? [] : campaign.blindSpots
             (faults, hazards) = (NamedCount.faults(campaign.tally), NamedCount.hazards(campaign.tally))
@@ -177,7 +167,7 @@ struct ManyRuns {
     }
 }
 
-/// Says which seed it was when an assertion of the core ends the process in mid-run.
+/// Prints the seed when an assertion ends the process during a run.
 ///
 /// An assertion cannot be caught. So the message is ready before each run, and the signal's handler only writes it.
 private enum SeedTrap {
