@@ -19,7 +19,7 @@ import Testing
         return ClusterOverview(try JSON.decode(ClusterStatus.self, from: Array(json.utf8)))
     }
 
-    @Test func `a shard on its way shows what is made and what is to go`() throws {
+    @Test func `a moving shard shows the replicas that are added and removed`() throws {
         let report = try report(
             """
             [{"shard": "directory", "group": 0, "owner": 1, "term": 1, "voters": [1], "learners": [2], "wanted": [1], "copies": 1, "commit": 5, "behind": []},
@@ -48,7 +48,7 @@ import Testing
             ])
     }
 
-    @Test func `a member that is not heard is silent`() throws {
+    @Test func `an unreachable member is shown as silent`() throws {
         #expect(
             try report("[]").memberTable.lines == [
                 "NODE  NAME    ADDRESS         STATUS      OWNS  REPLICAS",

@@ -22,7 +22,7 @@ import Testing
     }
 }
 
-/// A node must not wait for a log reader that is slow or has stopped (hazard ground-moves).
+/// A node must not wait for a log reader that is slow or has stopped.
 @Suite struct LogOutputTests {
     private func pipe() throws -> (reader: Int32, writer: Int32) {
         var ends: [Int32] = [0, 0]
@@ -52,7 +52,7 @@ import Testing
         log.flush()
     }
 
-    @Test func `a reader that stands still holds up nobody, and learns how many lines were lost`() throws {
+    @Test func `a stalled reader blocks nobody, and learns how many lines were lost`() throws {
         let (reader, writer) = try pipe()
         let log = LogOutput(writer, bytesMax: 100_000)
         let line = String(repeating: "x", count: 999)

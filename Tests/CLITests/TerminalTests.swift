@@ -21,7 +21,7 @@ import Testing
         #expect(table.lines == ["SHARD      BEHIND", "counter/0"])
     }
 
-    @Test func `a table that is too wide is cut where its text is longest`() {
+    @Test func `a table that is too wide is truncated where its text is longest`() {
         var table = TextTable(("NAME", .left), ("ADDRESS", .left), ("COUNT", .right))
         table.add("short", "a-host-with-a-long-name.example:7400", "1234567890")
         #expect(table.lines(within: 40, hasColor: false).allSatisfy { $0.count <= 40 })
@@ -60,7 +60,7 @@ import Testing
         #expect(line == "reading  [####################]  100 %  10 of 10 entries")
     }
 
-    @Test func `a long time is told in minutes`() {
+    @Test func `a long time is shown in minutes`() {
         #expect(ProgressBar.line("r", .count("x"), 10, of: 100, after: .seconds(60)).hasSuffix("9 min left"))
     }
 }
