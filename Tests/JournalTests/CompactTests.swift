@@ -27,7 +27,7 @@ import Testing
     }()
 
     @Test(arguments: [nil, lasting])
-    func `a compact journal takes the old one's place and leaves no other file`(vfs: String?) throws {
+    func `a compact journal replaces the old one and leaves no other file`(vfs: String?) throws {
         let folder = Folder()
         var options = JournalOptions()
         options.vfs = vfs

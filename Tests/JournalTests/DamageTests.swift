@@ -106,7 +106,7 @@ import Testing
         ("UPDATE journal SET recorded_at = 0 WHERE position = 39", "its checksum is wrong", true),
         ("UPDATE journal SET term = 0 WHERE position = 39", "its checksum is wrong", true),
         ("UPDATE journal SET type = 0 WHERE position = 39", "its checksum is wrong", true),
-        ("UPDATE journal SET type = 77 WHERE position = 39", "its columns hold no entry", true),
+        ("UPDATE journal SET type = 77 WHERE position = 39", "its columns are not a valid entry", true),
         ("UPDATE journal SET checksum = checksum + 1 WHERE position = 39", "its checksum is wrong", true),
         ("UPDATE journal SET log_index = 30 WHERE position = 39", "entry 20 should be there", true),
         ("UPDATE journal SET replica = 2 WHERE position = 39", "entry 20 of counter/1: its checksum is wrong", true),
@@ -211,13 +211,13 @@ import Testing
         let flips = isLongRun ? 150 : 50
         for _ in 0..<flips {
             var damaged = bytes
-            let place = Int.random(in: 100..<bytes.count, using: &generator)
-            damaged[place] ^= 1 << UInt8.random(in: 0..<8, using: &generator)
+            let offset = Int.random(in: 100..<bytes.count, using: &generator)
+            damaged[offset] ^= 1 << UInt8.random(in: 0..<8, using: &generator)
             try folder.put(damaged)
             do {
                 if try verify(folder) == sound {
                     harmless += 1
-                    #expect(try folder.rows("SELECT * FROM journal") == rows, "byte \(place)")
+                    #expect(try folder.rows("SELECT * FROM journal") == rows, "byte \(offset)")
                 }
             } catch let error as JournalError {
                 #expect(error.code == .corrupt || error.code == .notADatabase || error.code == .failed, "\(error)")

@@ -37,7 +37,7 @@ import Testing
         again.kill()
     }
 
-    @Test func `the WAL is copied only when told, and the database is synced with it`() throws {
+    @Test func `the WAL is copied only on request, and the database is synced with it`() throws {
         let (folder, disk) = (Folder(), FaultyDisk())
         let file = try JournalFile.withGroup(folder, disk.options)
         var log = LogMaker()
@@ -250,19 +250,19 @@ import Testing
                     #expect(error == nil)
                     break
                 }
-                let place = "\(failure), call \(number), after \(done + 1) steps: \(String(describing: error))"
+                let context = "\(failure), call \(number), after \(done + 1) steps: \(String(describing: error))"
                 disk.fail(at: nil)
                 let found = try JournalSnapshot(folder, disk)
                 let acknowledged = done >= 0 ? snapshots[done] : snapshots[0]
                 let attempted = snapshots[min(done + 1, snapshots.count - 1)]
                 let isSound = found == acknowledged || found == attempted
-                #expect(isSound, "\(place): \(found.ends)")
+                #expect(isSound, "\(context): \(found.ends)")
                 // The node may have reported what it recovered to others, so it must be durable even if the failed sync
                 // had left it only in memory.
                 disk.cutPower(.nothingUnsynced, seed: 1)
                 let later = try JournalSnapshot(folder, disk)
                 let isDurable = later == found
-                #expect(isDurable, "\(place), then a power cut: \(later.ends) and not \(found.ends)")
+                #expect(isDurable, "\(context), then a power cut: \(later.ends) and not \(found.ends)")
                 number += 1
             }
             #expect(number > first + 1, "no call of the work failed")

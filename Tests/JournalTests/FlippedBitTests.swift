@@ -52,10 +52,10 @@ import Testing
         var generator = RandomGenerator(seed: 5)
         var found = 0
         for _ in 0..<Self.flips {
-            let place = Int.random(in: 0..<bytes.count, using: &generator)
+            let offset = Int.random(in: 0..<bytes.count, using: &generator)
             let bit = UInt8.random(in: 0..<8, using: &generator)
             var damaged = bytes
-            damaged[place] ^= 1 << bit
+            damaged[offset] ^= 1 << bit
             disk.copy(prepared)
             disk.put(damaged, path)
             try folder.put(lock, "lock")
@@ -65,12 +65,12 @@ import Testing
                 defer { reader.close() }
                 if try reader.verify().isSound {
                     let isSame = snapshot == sound
-                    #expect(isSame, "byte \(place), bit \(bit): \(snapshot.ends) and not \(sound.ends)")
+                    #expect(isSame, "byte \(offset), bit \(bit): \(snapshot.ends) and not \(sound.ends)")
                 } else {
                     found += 1
                 }
             } catch let error as JournalError {
-                #expect(error.code != .blocked && error.code != .full, "byte \(place), bit \(bit): \(error)")
+                #expect(error.code != .blocked && error.code != .full, "byte \(offset), bit \(bit): \(error)")
                 found += 1
             }
         }
@@ -106,7 +106,7 @@ import Testing
 
     /// The note is never flushed, so after a reboot it may be an old one.
     @Test(arguments: [nil, 3])
-    func `without a note's help a damaged transaction is told from a torn one by what was written behind it`(
+    func `without a note's help a damaged transaction is distinguished from a torn one by later writes`(
         noted: Int?
     ) throws {
         let folder = Folder()
@@ -114,7 +114,7 @@ import Testing
         let path = folder.path + "/journal.db-wal"
         let bytes = try #require(prepared.bytes(path))
         let header = try #require(WALHeader(prepared, path))
-        let frames = header.extent(prepared, path).committed
+        let frames = header.extent().committed
         let note = noted.map { WALNote(salt: header.salt, frames: $0) }
         #expect(WALNote.problem(wal: path, note, prepared) == nil)
         var generator = RandomGenerator(seed: 11)
@@ -129,9 +129,9 @@ import Testing
             #expect(WALNote.problem(wal: path, note, disk) != nil)
         }
         // A transaction that a power cut interrupted is not damage, whatever part of it is missing.
-        for place in stride(from: bytes.count - 4_120, to: bytes.count, by: 512) {
+        for offset in stride(from: bytes.count - 4_120, to: bytes.count, by: 512) {
             var torn = bytes
-            for byte in place..<min(place + 512, torn.count) { torn[byte] = 0 }
+            for byte in offset..<min(offset + 512, torn.count) { torn[byte] = 0 }
             disk.put(torn, path)
             #expect(WALNote.problem(wal: path, note, disk) == nil)
         }

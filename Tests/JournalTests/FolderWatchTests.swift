@@ -71,7 +71,7 @@ import Testing
         #expect(journalError { try file.close() } == nil)
     }
 
-    @Test func `files that cannot be opened just now are not taken for others`() throws {
+    @Test func `files that cannot be opened just now are not mistaken for others`() throws {
         let (folder, disk) = (Folder(), FaultyDisk())
         var maker = LogMaker()
         let file = try JournalFile.withGroup(folder, disk.options)

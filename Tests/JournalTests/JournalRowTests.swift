@@ -34,7 +34,7 @@ import Testing
     }
 
     @Test(arguments: requests, [nil, details])
-    func `a payload cut at any byte or with a byte too many is no record`(
+    func `a payload truncated at any byte or with a byte too many is no record`(
         request: RequestID?, details: EntryRecord.Details?
     ) {
         var record = EntryRecord.increment("alice", 7, request: request)

@@ -104,7 +104,7 @@ import Testing
         journal.close()
     }
 
-    @Test func `a lock held by another process is waited out, and health tells`() async throws {
+    @Test func `a lock held by another process is waited out, and health reports it`() async throws {
         var options = JournalOptions()
         options.busyTimeoutMilliseconds = 1
         let (journal, _) = try open(options)
@@ -150,7 +150,7 @@ import Testing
         #expect(try folder.rows("SELECT count(*) FROM journal") == ["0"])
     }
 
-    @Test func `somebody's long read does not stop the journal, and health tells of the WAL that it holds`()
+    @Test func `somebody's long read does not stop the journal, and health reports the growing WAL`()
         async throws
     {
         var options = JournalOptions()

@@ -78,7 +78,7 @@ import Testing
         #expect(!review.isHarmful && review.remade == 0 && review.entities == 1 && found.isSound)
     }
 
-    @Test func `what a raised version changes is told, and no harm`() throws {
+    @Test func `what a raised version changes is reported as harmless`() throws {
         Tens.version = 2
         let (review, found) = try review(KindRuntime(Tens.self))
         #expect(!review.isHarmful && review.remade == 1 && review.differing == 1 && found.isSound)
@@ -98,7 +98,7 @@ import Testing
         #expect(review.isHarmful && review.newest == 2 && review.version == 1)
     }
 
-    @Test func `events that cannot be read are told by name, those behind the checkpoint too`() throws {
+    @Test func `events that cannot be read are reported by name, those behind the checkpoint too`() throws {
         let (review, found) = try review(KindRuntime(Renamed.self))
         #expect(review.isHarmful && found.isSound)
         let event = try #require(review.unreadable.first)

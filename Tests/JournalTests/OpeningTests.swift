@@ -62,12 +62,13 @@ import Testing
         try theirs.close()
     }
 
-    @Test func `what other nodes said of themselves is found again, the newest word of each`() throws {
+    @Test func `the newest record of each peer is recovered`() throws {
         let folder = Folder()
         let (file, _) = try JournalFile.opened(folder)
-        let peers = [1, 2, 1].enumerated().map { place, node in
+        let peers = [1, 2, 1].enumerated().map { position, node in
             KnownPeer(
-                node: NodeID(UInt32(node)), address: "host:\(place)", start: UInt64(place + 1), process: .random())
+                node: NodeID(UInt32(node)), address: "host:\(position)", start: UInt64(position + 1), process: .random()
+            )
         }
         for peer in peers { try file.write(batch { $0.meet(peer) }) }
         file.connection.close()
@@ -278,7 +279,7 @@ import Testing
         #expect(folder.bytes("journal.db-wal") == [1, 2, 3])
     }
 
-    @Test func `a birth that was cut short is begun again`() throws {
+    @Test func `an interrupted creation is begun again`() throws {
         let folder = Folder()
         try folder.put(Array("half".utf8), "journal.db.new")
         let (file, recovery) = try JournalFile.opened(folder)

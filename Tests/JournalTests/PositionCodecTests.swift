@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    @Test func `a wrong count, a cut number, a zero step or an overflow is refused`() {
+    @Test func `a wrong count, a truncated number, a zero step or an overflow is refused`() {
         let bytes = PositionCodec.encode([5, 600, 601])
         #expect(decode(bytes, 2) == nil)
         #expect(decode(bytes, 4) == nil)

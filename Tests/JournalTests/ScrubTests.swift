@@ -57,10 +57,10 @@ import Testing
     }
 
     /// SQLite ignores a failed truncation, after which erased data would remain beyond the WAL's end.
-    @Test func `a write-ahead log that could not be cut is cut the next time`() throws {
+    @Test func `a write-ahead log that could not be truncated is truncated the next time`() throws {
         let changes = try wipe(failingAt: nil)
-        let cut = try #require(changes.firstIndex { $0.hasPrefix("truncate journal.db-wal") })
-        _ = try wipe(failingAt: cut + 1)
+        let truncation = try #require(changes.firstIndex { $0.hasPrefix("truncate journal.db-wal") })
+        _ = try wipe(failingAt: truncation + 1)
     }
 
     /// - Returns: what the first attempt changed on the disk.
@@ -84,7 +84,7 @@ import Testing
         _ = try file.copyWAL(isIdle: true)
         let changes = disk.changes
         #expect((disk.size(wal)! > long) == (number != nil))
-        file.wipeTried = 0
+        file.wipeTriedAt = 0
         _ = try file.copyWAL(isIdle: true)
         #expect(disk.size(wal)! < long && !file.walHasErasedData)
         try file.close()

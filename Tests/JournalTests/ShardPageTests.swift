@@ -84,7 +84,7 @@ import Testing
         }
     }
 
-    @Test func `a bad condition is told, also where there is nothing to look at`() throws {
+    @Test func `a bad condition is reported, also where there is nothing to look at`() throws {
         let folder = Folder()
         let file = try journal(folder, [])
         let reader = try JournalReader(directory: folder.path)
@@ -117,7 +117,7 @@ import Testing
         return file
     }
 
-    @Test func `a feed goes on without a gap from every place, in pages of any size, also within an entry`() throws {
+    @Test func `a feed goes on without a gap from every cursor, in pages of any size, also within an entry`() throws {
         let folder = Folder()
         let file = try feed(folder)
         let reader = try JournalReader(directory: folder.path)
@@ -146,14 +146,14 @@ import Testing
         }
     }
 
-    @Test func `a place of another log is told, and one behind a trim with what is left`() throws {
+    @Test func `a cursor of another log is reported, and a trimmed one with the oldest cursor left`() throws {
         let folder = Folder()
         let file = try feed(folder)
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close(); try? file.close() }
         func standing(_ index: UInt64, _ term: UInt64) throws -> FeedPage {
-            let place = LogCursor(index: LogIndex(index), term: Term(term))
-            return try feedPage(reader, EventSelection(start: .after(place), limit: 1), through: LogIndex(20))
+            let cursor = LogCursor(index: LogIndex(index), term: Term(term))
+            return try feedPage(reader, EventSelection(start: .after(cursor), limit: 1), through: LogIndex(20))
         }
         #expect(try standing(5, 5).standing == .there)
         #expect(try standing(5, 4).standing == .otherLog)

@@ -89,7 +89,7 @@ import Testing
         #expect(found.replayed == 1)
     }
 
-    @Test func `a row that cannot be read is told of once, in one pass or several`() throws {
+    @Test func `a row that cannot be read is reported once, in one pass or several`() throws {
         let folder = Folder()
         try journal(folder, [("alice", balance(5, alice)), ("bob", balance(3, bob))])
         try folder.sql("UPDATE entities SET checksum = checksum + 1")

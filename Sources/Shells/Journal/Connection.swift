@@ -50,7 +50,7 @@ final class Connection {
         setKeepsWAL(true)
     }
 
-    /// How to open a journal for reading. One that was closed cleanly has no WAL, and may lie in another user's folder
+    /// How to open a journal for reading. One that was closed cleanly has no WAL, and may be in another user's folder
     /// or on a read-only disk. A running node always has a WAL.
     static func readingAccess(_ path: String, _ files: any FileSystem) -> Access {
         files.size(path + "-wal") == nil && !files.isWritable(LocalFileSystem.parent(of: path)) ? .immutable : .readOnly
@@ -58,7 +58,7 @@ final class Connection {
 
     private static func immutableURI(_ path: String) -> String {
         var uri = "file:"
-        // A path with two leading slashes would be taken for a host name.
+        // A path with two leading slashes would be parsed as a host name.
         if path.hasPrefix("/") { uri += "//" }
         for byte in path.utf8 {
             switch byte {
@@ -141,7 +141,12 @@ final class Connection {
         guard result == SQLITE_OK else { throw error(result, doing: sql) }
     }
 
-    func prepare(_ sql: String) throws(JournalError) -> Statement { try Statement(sql, on: self) }
+    /// Prepares a statement and binds `values` to its first parameters.
+    func prepare(_ sql: String, _ values: [SQLValue] = []) throws(JournalError) -> Statement {
+        let statement = try Statement(sql, on: self)
+        statement.bind(values)
+        return statement
+    }
 
     /// Flushes what the current transaction has written to the database file, so that less is left for its end.
     ///
@@ -171,6 +176,10 @@ final class Connection {
         return value
     }
 
+    func hasColumn(_ column: String, in table: String) throws(JournalError) -> Bool {
+        try integer("SELECT count(*) FROM pragma_table_info('\(table)') WHERE name = '\(column)'") == 1
+    }
+
     /// The oldest schema version that a program must know to open the file.
     func userVersion() throws(JournalError) -> Int { Int(try integer("PRAGMA user_version") ?? 0) }
 
@@ -184,10 +193,19 @@ final class Connection {
     var changes: Int { Int(sqlite3_changes(handle)) }
 }
 
-/// A prepared statement.
-///
-/// Bindings persist between executions. Text and bytes that are bound by pointer must stay valid until the statement
-/// has run to its end or is reset, as SQLite does not copy them.
+/// A statement's parameter. Nullable columns have cases of their own because `RowChecksum` treats them differently.
+enum SQLValue {
+    case integer(Int64)
+    case text([UInt8])
+    case blob([UInt8])
+    case optionalInteger(Int64?)
+    case optionalText(String?)
+
+    /// Keeps the bit pattern, as SQLite only has signed integers.
+    static func unsigned(_ value: UInt64) -> SQLValue { .integer(Int64(bitPattern: value)) }
+}
+
+/// A prepared statement. Bindings persist between executions.
 final class Statement {
     let handle: OpaquePointer
     let connection: Connection
@@ -206,7 +224,6 @@ final class Statement {
     // MARK: Bind. Parameters count from 1. Binding fails only for a wrong number or an oversized value.
 
     func bind(_ parameter: Int32, _ value: Int64) { check(sqlite3_bind_int64(handle, parameter, value)) }
-    func bind(_ parameter: Int32, _ value: Int) { bind(parameter, Int64(value)) }
     /// Keeps the bit pattern, as SQLite only has signed integers.
     func bind(_ parameter: Int32, _ value: UInt64) { bind(parameter, Int64(bitPattern: value)) }
     func bind(_ parameter: Int32, _ value: Int64?) {
@@ -236,17 +253,17 @@ final class Statement {
         }
     }
 
-    /// Binds bytes without a copy. They must stay valid until the statement has run to its end.
-    func bindText(_ parameter: Int32, borrowing bytes: UnsafeRawBufferPointer) {
-        check(
-            sqlite3_bind_text(
-                handle, parameter, pointer(bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)), Int32(bytes.count),
-                nil))
-    }
-
-    /// Binds bytes without a copy. They must stay valid until the statement has run to its end.
-    func bindBlob(_ parameter: Int32, borrowing bytes: UnsafeRawBufferPointer) {
-        check(sqlite3_bind_blob(handle, parameter, bytes.baseAddress ?? nothing, Int32(bytes.count), nil))
+    /// Binds copies of `values` to the first parameters.
+    func bind(_ values: [SQLValue]) {
+        for (parameter, value) in zip(Int32(1)..., values) {
+            switch value {
+            case .integer(let number): bind(parameter, number)
+            case .text(let bytes): bindText(parameter, copying: bytes)
+            case .blob(let bytes): bindBlob(parameter, copying: bytes)
+            case .optionalInteger(let number): bind(parameter, number)
+            case .optionalText(let text): bind(parameter, text)
+            }
+        }
     }
 
     private func check(_ result: Int32) {
@@ -279,6 +296,11 @@ final class Statement {
         precondition(!hasRow, "a row from \(sql)")
     }
 
+    func run(_ values: [SQLValue]) throws(JournalError) {
+        bind(values)
+        try run()
+    }
+
     /// Ends an execution early.
     func reset() { sqlite3_reset(handle) }
 
@@ -299,6 +321,7 @@ final class Statement {
     }
 
     var sql: String { String(cString: sqlite3_sql(handle)) }
+    var path: String { connection.path }
 }
 
 /// Makes SQLite copy what is bound.
@@ -314,9 +337,9 @@ private func pointer(_ start: UnsafePointer<UInt8>?) -> UnsafePointer<CChar> {
 /// Clears the free space in the middle of a page, between the cell pointers and the cells.
 ///
 /// When SQLite rebuilds a page, copies of rows that moved to another page stay there, even with `secure_delete`.
-/// Deleting such a row later only overwrites it in its new place.
+/// Deleting such a row later only overwrites it in its new page.
 private enum FreeSpace {
-    /// In larger files, page numbers can begin with a byte that marks a b-tree page, and overflow pages begin with a
+    /// In larger files, page numbers can begin with a b-tree page's type byte, and overflow pages begin with a
     /// page number.
     private static let fileBytesMax = Int64(1) << 36
 
@@ -325,7 +348,7 @@ private enum FreeSpace {
         // The first page begins with the file header (https://www.sqlite.org/fileformat2.html#b_tree_pages).
         let header = offset == 0 ? 100 : 0
         guard page.count >= 512, [2, 5, 10, 13].contains(page[header]) else { return nil }
-        func number(_ place: Int) -> Int { Int(page[header + place]) << 8 | Int(page[header + place + 1]) }
+        func number(_ field: Int) -> Int { Int(page[header + field]) << 8 | Int(page[header + field + 1]) }
         let start = header + (page[header] < 8 ? 12 : 8) + 2 * number(3)
         let end = number(5) == 0 ? 65_536 : number(5)
         guard start < end, end <= page.count else { return nil }

@@ -6,7 +6,7 @@ import HoldfastPrimitives
 /// Every message says what happened, to which file, and what to do. Commands that end with one exit with code 74, or 70
 /// for a newer version's file.
 public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Tells errors apart. More codes may be added.
+    /// The type of error. More codes may be added.
     public struct Code: Hashable, Sendable, CustomStringConvertible {
         public let description: String
         private init(_ description: String) { self.description = description }
@@ -47,6 +47,9 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// Whether the same call may succeed later without a repair.
     public var isPassing: Bool { [.full, .noSpace, .blocked].contains(code) }
+
+    /// Whether nothing was written, so that the same batch can be written again.
+    var isRetryable: Bool { code == .blocked || code == .full }
 
     // MARK: Messages
 
@@ -117,10 +120,10 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
                 + "its own, or seeds of the cluster that the file belongs to.")
     }
 
-    static func corrupt(_ path: String, _ place: String) -> JournalError {
+    static func corrupt(_ path: String, _ problem: String) -> JournalError {
         JournalError(
             .corrupt,
-            "\(path) is damaged: \(place). The node must not serve from it. If the cluster has other nodes, "
+            "\(path) is damaged: \(problem). The node must not serve from it. If the cluster has other nodes, "
                 + "`holdfast node repair` sets the folder aside and copies the data from them; otherwise restore a backup."
         )
     }

@@ -59,12 +59,12 @@ final class WorkThread: @unchecked Sendable {
     @discardableResult
     func submit(_ job: @escaping Job) -> Bool {
         pthread_mutex_lock(mutex)
-        let isTaken = !isStopping
-        if isTaken { jobs.append(job) }
+        let isAccepted = !isStopping
+        if isAccepted { jobs.append(job) }
         pthread_mutex_unlock(mutex)
         // After the unlock, or the thread would wake only to wait for the mutex.
         pthread_cond_signal(arrival)
-        return isTaken
+        return isAccepted
     }
 
     /// Waits while `limit` jobs are queued, so that memory stays bounded. Not to be called from this thread.

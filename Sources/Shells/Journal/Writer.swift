@@ -47,11 +47,14 @@ final class Writer: @unchecked Sendable {
 
     /// Fails the batches that came too late. Safe on any thread, after the writing thread has ended.
     func refuse() {
-        let late = waiting.withLock { waiting in
-            defer { waiting.removeAll() }
+        for late in dequeueAll() { hop { [completion = late.completion] in completion(.failure(.closed)) } }
+    }
+
+    private func dequeueAll() -> [Waiting] {
+        waiting.withLock { waiting in
+            defer { waiting.removeAll(keepingCapacity: true) }
             return waiting
         }
-        for waiting in late { hop { [completion = waiting.completion] in completion(.failure(.closed)) } }
     }
 
     // MARK: The writing thread
@@ -62,21 +65,11 @@ final class Writer: @unchecked Sendable {
     /// Writes all waiting batches. While the disk is full or another process holds the lock, they stay queued and
     /// `health` says why.
     func drain() {
-        let taken = waiting.withLock { waiting in
-            defer { waiting.removeAll(keepingCapacity: true) }
-            return waiting
-        }
-        guard !taken.isEmpty else { return }
-        let batches = taken.map(\.batch)
-        let result: Result<Void, JournalError>
-        do throws(JournalError) {
-            try write(batches)
-            result = .success(())
-        } catch {
-            report(error)
-            result = .failure(error)
-        }
-        for waiting in taken { hop { [completion = waiting.completion] in completion(result) } }
+        let due = dequeueAll()
+        guard !due.isEmpty else { return }
+        let result = Result { () throws(JournalError) in try write(due.map(\.batch)) }
+        if case .failure(let error) = result { report(error) }
+        for waiting in due { hop { [completion = waiting.completion] in completion(result) } }
         if case .success = result { maintain { () throws(JournalError) in try file.copyWAL(isIdle: false) } }
     }
 
@@ -86,7 +79,7 @@ final class Writer: @unchecked Sendable {
                 try file.write(batches)
                 return setStall(nil)
             } catch {
-                guard error.code == .blocked || error.code == .full else { throw error }
+                guard error.isRetryable else { throw error }
                 setStall(error)
                 if isClosing.withLock({ $0 }) { throw error }
                 sleepMilliseconds(Self.retryMilliseconds)
@@ -118,9 +111,8 @@ final class Writer: @unchecked Sendable {
         var health = file.health
         health.isBlocked = stall?.code == .blocked
         if stall?.code == .full { health.isFull = true }
-        let found = health
-        logLongRead(found)
-        lastHealth.withLock { $0 = found }
+        logLongRead(health)
+        lastHealth.withLock { [health] in $0 = health }
     }
 
     /// A process that reads repeatedly releases the WAL for short moments.
@@ -141,7 +133,7 @@ final class Writer: @unchecked Sendable {
     }
 
     private func report(_ error: JournalError) {
-        guard error.code != .blocked, error.code != .full else { return }
+        guard !error.isRetryable else { return }
         if !isReportedFailed { logger.critical("the journal has failed", metadata: ["error": "\(error)"]) }
         isReportedFailed = true
         // After each step, as the first error may not be the one that stops the journal.
@@ -168,11 +160,7 @@ final class Writer: @unchecked Sendable {
     }
 
     private func maintain(_ work: () throws(JournalError) -> Void) {
-        do throws(JournalError) {
-            try work()
-        } catch {
-            report(error)
-        }
+        do throws(JournalError) { try work() } catch { report(error) }
     }
 
     /// Returns why some of the data may not be on the disk; nil if all of it is.
@@ -182,7 +170,7 @@ final class Writer: @unchecked Sendable {
             return nil
         } catch {
             report(error)
-            return error.code == .blocked || error.code == .full ? nil : error
+            return error.isRetryable ? nil : error
         }
     }
 }

@@ -26,7 +26,7 @@ protocol FileSystem: Sendable {
     func status(_ path: String) -> FileStatus?
     /// Reads a range of a file; fewer bytes at its end. Only for the WAL, on which SQLite holds no locks.
     func read(_ path: String, _ range: Range<Int>) throws(JournalError) -> [UInt8]
-    /// Writes the first `bytes` bytes of a file again as they are, cuts off the rest, and flushes the file. Only for
+    /// Writes the first `bytes` bytes of a file again as they are, truncates the rest, and flushes the file. Only for
     /// the WAL.
     func rewrite(_ path: String, keeping bytes: Int) throws(JournalError)
     /// Whether this process's effective user may write the file.
@@ -151,8 +151,7 @@ struct LocalFileSystem: FileSystem {
         return bytes
     }
 
-    /// The size of the buffer.
-    private static let rewriteBytes = 1 << 20
+    private static let rewriteBufferBytes = 1 << 20
 
     func rewrite(_ path: String, keeping kept: Int) throws(JournalError) {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
@@ -160,7 +159,7 @@ struct LocalFileSystem: FileSystem {
         defer { close(descriptor) }
         var offset = 0
         while true {
-            let bytes = try Self.read(descriptor, path, offset..<min(kept, offset + Self.rewriteBytes))
+            let bytes = try Self.read(descriptor, path, offset..<min(kept, offset + Self.rewriteBufferBytes))
             guard !bytes.isEmpty else { break }
             var written = 0
             while written < bytes.count {
@@ -224,25 +223,22 @@ struct LocalFileSystem: FileSystem {
 private func renameFile(_ from: String, _ to: String) -> Int32 { rename(from, to) }
 
 /// Milliseconds since 1970 by the wall clock. Only to show to people: the clock may jump.
-func wallMilliseconds() -> Int64 {
-    var time = timespec()
-    clock_gettime(CLOCK_REALTIME, &time)
-    return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
-}
+func wallMilliseconds() -> Int64 { milliseconds(of: CLOCK_REALTIME) }
 
-/// Milliseconds of the monotonic clock.
-func monotonicMilliseconds() -> Int64 {
+func monotonicMilliseconds() -> Int64 { milliseconds(of: CLOCK_MONOTONIC) }
+
+private func milliseconds(of clock: clockid_t) -> Int64 {
     var time = timespec()
-    clock_gettime(CLOCK_MONOTONIC, &time)
+    clock_gettime(clock, &time)
     return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
 }
 
 /// Blocks this thread. Only for the journal's own threads.
 func sleepMilliseconds(_ count: UInt32) { usleep(count * 1_000) }
 
-/// Places in the journal's work where a crash test can kill the process, as by `kill -9`.
+/// Points in the journal's work where a crash test can kill the process, as by `kill -9`.
 ///
-/// Set only by `HOLDFAST_KILL_POINT=NAME:COUNT` in the environment: the process ends when it reaches the place for the
+/// Set only by `HOLDFAST_KILL_POINT=NAME:COUNT` in the environment: the process ends when it reaches the point for the
 /// COUNTth time.
 public enum KillPoint: String, CaseIterable, Sendable {
     /// SQLite has written to the WAL but not flushed it.

@@ -60,18 +60,18 @@ extension JournalFile {
         return nextReplica
     }
 
+    /// As `discards.before_index`: all of the replica's entries and its state.
+    static let wholeReplica = LogIndex(UInt64(Int64.max))
+
     /// Leaves a replica's rows for `reclaim` to delete.
     private func discard(_ replica: Int64) throws(JournalError) {
-        statements.deleteCheckpoint.bind(1, replica)
-        try statements.deleteCheckpoint.run()
-        try discard(replica, before: LogIndex(UInt64(Int64.max)))
+        try statements.deleteCheckpoint.run([.integer(replica)])
+        try discard(replica, before: Self.wholeReplica)
     }
 
     /// Leaves a replica's entries before `before` for `reclaim` to delete.
     private func discard(_ replica: Int64, before: LogIndex) throws(JournalError) {
-        statements.replaceDiscard.bind(1, replica)
-        statements.replaceDiscard.bind(2, before.rawValue)
-        try statements.replaceDiscard.run()
+        try statements.replaceDiscard.run([.integer(replica), .unsigned(before.rawValue)])
         hasDiscards = true
     }
 
@@ -105,7 +105,7 @@ extension JournalFile {
         index.append(replica, at: entries[0].index, positions: start..<nextPosition, hashes: hashes)
     }
 
-    /// Marks the file as unreadable for older versions, from the current transaction on.
+    /// Makes older versions refuse the file, from the current transaction on.
     private func raiseVersion(to newer: Int) throws(JournalError) {
         try connection.execute("PRAGMA user_version = \(newer)")
         version = newer
@@ -130,16 +130,10 @@ extension JournalFile {
     /// Shortens a segment's row to a part of its entries.
     func rewrite(_ segment: Segment, keeping kept: Range<Int>) throws(JournalError) {
         log.dropCache()
-        if kept.isEmpty {
-            statements.deleteSegment.bind(1, segment.id)
-            return try statements.deleteSegment.run()
-        }
-        statements.updateSegment.bind(1, segment.id)
-        statements.updateSegment.bind(2, (segment.first + kept.lowerBound).rawValue)
-        statements.updateSegment.bind(3, kept.count)
-        statements.updateSegment.bindBlob(4, copying: PositionCodec.encode(segment.positions[kept]))
-        statements.updateSegment.bindBlob(5, copying: PositionCodec.encode(hashes: segment.hashes[kept]))
-        try statements.updateSegment.run()
+        if kept.isEmpty { return try statements.deleteSegment.run([.integer(segment.id)]) }
+        let columns = PositionCodec.columns(
+            segment.first + kept.lowerBound, segment.positions[kept], segment.hashes[kept])
+        try statements.updateSegment.run([.integer(segment.id)] + columns)
     }
 
     func deleteRow(_ position: Int64, of replica: Int64) throws(JournalError) {
@@ -161,8 +155,8 @@ extension JournalFile {
         return LogPoint(entry)
     }
 
-    /// The same for a point that the group keeps. A damaged term would get a valid checksum in the group's row, and
-    /// stop the healthy followers that it is sent to.
+    /// Like `point(at:in:)`, but verifies the entry. Otherwise a damaged term would get a valid checksum in the group's
+    /// row, and stop the healthy followers that it is sent to.
     private func verifiedPoint(at index: LogIndex, in group: StoredGroup) throws(JournalError) -> LogPoint {
         if index != group.base.index, index >= group.first, let replica = group.replica,
             let entry = try log.entry(replica, index),
@@ -177,12 +171,8 @@ extension JournalFile {
     /// which every insert would update.
     func flushPositions() throws(JournalError) {
         for (replica, run) in index.all {
-            statements.insertSegment.bind(1, replica)
-            statements.insertSegment.bind(2, run.first.rawValue)
-            statements.insertSegment.bind(3, run.positions.count)
-            statements.insertSegment.bindBlob(4, copying: PositionCodec.encode(run.positions))
-            statements.insertSegment.bindBlob(5, copying: PositionCodec.encode(hashes: run.hashes))
-            try statements.insertSegment.run()
+            let columns = PositionCodec.columns(run.first, run.positions, run.hashes)
+            try statements.insertSegment.run([.integer(replica)] + columns)
         }
         flushedThrough = nextPosition - 1
         fileRowChanged = true
@@ -206,7 +196,7 @@ extension JournalFile {
         for scrub in state.scrubs { try self.scrub(scrub, of: group) }
         group.base = entry
         group.commit = max(group.commit, point.index)
-        // Recovery takes a commit index before the checkpoint for damage.
+        // Recovery treats a commit index before the checkpoint as damage.
         if point.index > group.writtenCommit { touch(group) }
     }
 
@@ -260,24 +250,16 @@ extension JournalFile {
         try StateRows.write(state.entities, replica, with: statements.replaceEntity)
         KillPoint.pass(.checkpoint)
         for client in state.sessionsRemoved {
-            statements.deleteSession.bind(1, replica)
-            statements.deleteSession.bind(2, client)
-            try statements.deleteSession.run()
+            try statements.deleteSession.run([.integer(replica), .unsigned(client)])
         }
         for row in state.sessions { try StateRows.write(row, replica, with: statements.replaceSession) }
         for row in state.keys { try StateRows.write(row, replica, with: statements.replaceKey) }
-        statements.deleteKeys.bind(1, replica)
-        statements.deleteKeys.bind(2, state.keysForgottenThrough.rawValue)
-        try statements.deleteKeys.run()
+        try statements.deleteKeys.run([.integer(replica), .unsigned(state.keysForgottenThrough.rawValue)])
         if version < Migrations.workRows, !state.work.isEmpty {
             try raiseVersion(to: Migrations.workRows)
             try JournalSchema.updateViews(connection)
         }
-        for id in state.workRemoved {
-            statements.deleteWork.bind(1, replica)
-            statements.deleteWork.bind(2, id)
-            try statements.deleteWork.run()
-        }
+        for id in state.workRemoved { try statements.deleteWork.run([.integer(replica), .unsigned(id)]) }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
     }
 }

@@ -9,7 +9,7 @@ extension JournalFile {
     /// Copying the WAL grows the database, which must not fill the disk.
     private var hasSpaceToCopyWAL: Bool { options.files.freeBytes(directory) ?? .max >= UInt64(walBytes) }
 
-    /// The disk's state as last seen.
+    /// The disk's current state.
     public var health: JournalHealth {
         var health = JournalHealth()
         health.freeBytes = options.files.freeBytes(directory) ?? .max
@@ -49,14 +49,14 @@ extension JournalFile {
 
     private static let wipePauseMilliseconds: Int64 = 50
 
-    /// Removes erased data from the WAL: starts it over and cuts off the old frames. Tried again later if a reader
+    /// Removes erased data from the WAL: starts it over and truncates the old frames. Tried again later if a reader
     /// still needs them.
     ///
-    /// Not by SQLite's truncating checkpoint, which cuts before it writes the new header. After a power cut in between,
-    /// a file system may have kept a part of the old round, which would look like damage.
+    /// Not by SQLite's truncating checkpoint, which truncates before it writes the new header. After a power cut in
+    /// between, a file system may have kept a part of the old round, which would look like damage.
     private func wipeWAL() throws(JournalError) -> Bool {
-        guard monotonicMilliseconds() - wipeTried >= Self.wipePauseMilliseconds else { return false }
-        wipeTried = monotonicMilliseconds()
+        guard monotonicMilliseconds() - wipeTriedAt >= Self.wipePauseMilliseconds else { return false }
+        wipeTriedAt = monotonicMilliseconds()
         guard hasSpaceToCopyWAL else { return false }
         try requireFolder()
         sqlite3_busy_timeout(connection.handle, 0)
@@ -136,19 +136,15 @@ extension JournalFile {
             if discardsHaveErasedData { (walHasErasedData, discardsHaveErasedData) = (true, false) }
             return false
         }
-        let isWhole = before.rawValue == UInt64(Int64.max)
-        try begin()
-        do throws(JournalError) {
-            var result = try reclaimEntries(replica, before: before)
-            if result == .none, isWhole { result = try reclaimState(replica) }
+        var result = ReclaimResult.none
+        try transaction { () throws(JournalError) in
+            result = try reclaimEntries(replica, before: before)
+            if result == .none, before == Self.wholeReplica { result = try reclaimState(replica) }
             KillPoint.pass(.reclaim)
             if result == .none { try connection.execute("DELETE FROM discards WHERE replica = \(replica)") }
-            try finish()
-            if result == .unlisted { hasDiscards = false }
-            return hasDiscards
-        } catch {
-            throw fail(error)
         }
+        if result == .unlisted { hasDiscards = false }
+        return hasDiscards
     }
 
     private func nextDiscard() throws(JournalError) -> (replica: Int64, before: LogIndex)? {
@@ -168,8 +164,8 @@ extension JournalFile {
         case deleted
         /// Nothing is left to delete.
         case none
-        /// No segment lists the rest yet, so it cannot be told apart from rows that stay. It waits for the next flush
-        /// of positions.
+        /// No segment lists the rest yet, so it cannot be distinguished from rows that stay. It waits for the next
+        /// flush of positions.
         case unlisted
     }
 
@@ -181,13 +177,12 @@ extension JournalFile {
             return .deleted
         }
         guard let run = index.run(replica), run.first < before else { return .none }
-        guard before.rawValue == UInt64(Int64.max) else { return .unlisted }
+        guard before == Self.wholeReplica else { return .unlisted }
         for position in index.truncate(replica, from: run.first) { try deleteRow(position, of: replica) }
         return .deleted
     }
 
     private func reclaimState(_ replica: Int64) throws(JournalError) -> ReclaimResult {
-        var deleted = 0
         for (table, key) in [
             ("entities", "entity"), ("sessions", "client"), ("request_keys", "log_index"), ("work", "id"),
         ] {
@@ -197,20 +192,17 @@ extension JournalFile {
                 DELETE FROM \(table) WHERE replica = \(replica) AND \(key) <= (
                   SELECT \(key) FROM \(table) WHERE replica = \(replica) ORDER BY \(key) LIMIT 1 OFFSET \(Self.reclaimRowsMax))
                 """)
-            deleted += connection.changes
-            if deleted > 0 { return .deleted }
+            if connection.changes > 0 { return .deleted }
             try connection.execute("DELETE FROM \(table) WHERE replica = \(replica)")
-            deleted += connection.changes
-            if deleted > 0 { return .deleted }
+            if connection.changes > 0 { return .deleted }
         }
         return .none
     }
 
     // MARK: Erasing entities
 
-    // Removes an erased entity from the file, in the same transaction as the checkpoint after its erasure: from then on no
-    // restart replays its entries.
-
+    /// Removes an erased entity from the file, in the same transaction as the checkpoint after its erasure: from then
+    /// on no restart replays its entries.
     func scrub(_ scrub: Scrub, of group: StoredGroup) throws(JournalError) {
         guard let replica = group.replica else { return }
         var names: Set<[UInt8]> = scrub.entity.map { [$0] } ?? []
@@ -241,9 +233,7 @@ extension JournalFile {
                 let entry = try log.entry(replica, index, at: position),
                 let blank = BlankRecord.payload(erasing: entry.payload)
             else { continue }
-            update.bind(1, position)
-            update.bindBlob(2, copying: blank)
-            try update.run()
+            try update.run([.integer(position), .blob(blank)])
         }
         try forgetHashes(entries, of: replica)
         for name in names { try forget(name, scrub, replica) }
@@ -255,16 +245,12 @@ extension JournalFile {
 
     private func forget(_ name: [UInt8], _ scrub: Scrub, _ replica: Int64) throws(JournalError) {
         // An entity that was created again under the same name stays.
-        let state = try connection.prepare(
-            "DELETE FROM entities WHERE replica = \(replica) AND entity = ?1 AND revision <= ?2")
-        state.bindText(1, copying: name)
-        state.bind(2, scrub.revision)
-        try state.run()
-        let keys = try connection.prepare(
-            "DELETE FROM request_keys WHERE replica = \(replica) AND entity = ?1 AND log_index <= ?2")
-        keys.bindText(1, copying: name)
-        keys.bind(2, scrub.index.rawValue)
-        try keys.run()
+        try connection.prepare("DELETE FROM entities WHERE replica = \(replica) AND entity = ?1 AND revision <= ?2")
+            .run([.text(name), .unsigned(scrub.revision)])
+        try connection.prepare(
+            "DELETE FROM request_keys WHERE replica = \(replica) AND entity = ?1 AND log_index <= ?2"
+        )
+        .run([.text(name), .unsigned(scrub.index.rawValue)])
     }
 
     /// Scans all of the replica's states and request keys.
@@ -285,14 +271,14 @@ extension JournalFile {
         index.forgetHashes(replica, of: entries)
         var rest = entries[...]
         while let first = rest.first {
-            guard let segment = try log.segment(replica, containing: first), segment.contains(replica, first) else {
+            guard var segment = try log.segment(replica, containing: first), segment.contains(replica, first) else {
                 rest = rest.dropFirst()
                 continue
             }
-            var changed = segment
-            for entry in rest.prefix(while: { $0 < segment.end }) { changed.hashes[entry - segment.first] = 0 }
-            try rewrite(changed, keeping: 0..<changed.positions.count)
-            rest = rest.drop { $0 < segment.end }
+            let end = segment.end
+            for entry in rest.prefix(while: { $0 < end }) { segment.hashes[entry - segment.first] = 0 }
+            try rewrite(segment, keeping: segment.positions.indices)
+            rest = rest.drop { $0 < end }
         }
     }
 
@@ -308,8 +294,7 @@ extension JournalFile {
     {
         // Dropped entries can be deleted only once segments list them.
         rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush)
-        try begin()
-        do throws(JournalError) { try finish() } catch { throw fail(error) }
+        try transaction {}
         while try reclaim() {}
         let draft = path + ".compact"
         options.files.removeDatabase(draft)

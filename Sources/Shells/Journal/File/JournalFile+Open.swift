@@ -40,8 +40,9 @@ extension JournalFile {
         }
         // SQLite's index of the WAL, which every connection maps into memory.
         if options.vfs == nil { JournalFolder.makeFileWrittenInPlace(path + "-shm") }
-        try inspect(path, options)
-        if let problem = WALNote.problem(wal: path + "-wal", lock.noteFound, options.files) {
+        _ = try checkedVersion(path, options, .readOnly)
+        guard options.files.isWritable(path) else { throw .cannotWrite(path, "the file is read-only for this user") }
+        if let problem = WALNote.problem(wal: path + "-wal", lock.previousNote, options.files) {
             throw .corrupt(path, problem)
         }
         try refreshWAL(path, options)
@@ -52,8 +53,7 @@ extension JournalFile {
         var row = try FileRow.read(connection)
         try recordStart(&row, options.process, connection)
         KillPoint.pass(.opened)
-        return try JournalFile(
-            directory: directory, path: path, options: options, connection: connection, lock: lock, row: row)
+        return try JournalFile(directory: directory, options: options, connection: connection, lock: lock, row: row)
     }
 
     /// Builds the file under another name and renames it when it is complete. So an empty or partial journal always
@@ -98,16 +98,8 @@ extension JournalFile {
         try connection.execute("COMMIT")
     }
 
-    /// Refuses files that this program must not open for writing, without changing them.
-    static func inspect(_ path: String, _ options: JournalOptions, forWriting: Bool = true) throws(JournalError) {
-        _ = try checkedVersion(path, options, forWriting ? .readOnly : Connection.readingAccess(path, options.files))
-        guard !forWriting || options.files.isWritable(path) else {
-            throw .cannotWrite(path, "the file is read-only for this user")
-        }
-    }
-
-    /// Makes the same checks without leaving files behind, as SQLite's readers do beside a journal that was closed
-    /// cleanly.
+    /// Checks a journal like `open`, but without creating the side files that SQLite's readers leave beside one that
+    /// was closed cleanly.
     ///
     /// - Returns: the file's schema version; this program's is `newestSchema`.
     public static func schema(in directory: String) throws(JournalError) -> Int {
@@ -121,7 +113,8 @@ extension JournalFile {
     /// The newest schema version that this program knows.
     public static var newestSchema: Int { Migrations.newest }
 
-    private static func checkedVersion(_ path: String, _ options: JournalOptions, _ access: Connection.Access)
+    /// The file's schema version. Refuses files that this program must not open, without changing them.
+    static func checkedVersion(_ path: String, _ options: JournalOptions, _ access: Connection.Access)
         throws(JournalError) -> Int
     {
         guard options.files.size(path) != 0 else { throw .notADatabase(path, "the file is empty") }
@@ -151,12 +144,12 @@ extension JournalFile {
     /// ATC 2020). Without the rewrite, entries could be acknowledged and then lost in a power cut, or the database
     /// could become newer than its WAL.
     ///
-    /// Also cuts off what follows the last complete transaction: torn frames of this round, left behind newer ones,
+    /// Also truncates what follows the last complete transaction: torn frames of this round, left behind newer ones,
     /// would look like damage (`WALNote`).
     private static func refreshWAL(_ path: String, _ options: JournalOptions) throws(JournalError) {
         let wal = path + "-wal"
         guard let size = options.files.size(wal), size > 0 else { return }
-        try options.files.rewrite(wal, keeping: WALHeader(options.files, wal)?.committedBytes(options.files, wal) ?? 0)
+        try options.files.rewrite(wal, keeping: WALHeader(options.files, wal)?.committedBytes() ?? 0)
     }
 
     /// Sets the pragmas that durability depends on, and reads them back, as SQLite ignores some without an error.

@@ -9,7 +9,7 @@ extension JournalFile {
     /// Reads groups, checkpoints, sessions, and the entries after each checkpoint, whose checksum chains it verifies.
     /// Entity states and request keys are loaded later. Call it once, before the first write.
     ///
-    /// - Throws: `.corrupt` with the place, if anything does not fit together. Nothing is skipped or repaired.
+    /// - Throws: `.corrupt` if the rows are inconsistent. Nothing is skipped or repaired.
     /// - Complexity: the rows since the last flush of positions, the entries after the checkpoints, sessions and work.
     public func recover() throws(JournalError) -> Recovery {
         precondition(!hasRecovered, "the journal is recovered twice")
@@ -18,11 +18,11 @@ extension JournalFile {
         try connection.execute("BEGIN")
         let peers = try readPeers()
         try readGroups(&recovering)
-        try readCheckpoints(&recovering)
+        try readCheckpoints(recovering)
         try readSegmentEnds(&recovering)
         try readTail(&recovering)
-        try readFlushedEntries(&recovering)
-        for number in recovering.active { try check(&recovering, number) }
+        try readFlushedEntries(recovering)
+        for number in recovering.active { try check(recovering, number) }
         try connection.execute("COMMIT")
         hasRecovered = true
         return Recovery(
@@ -64,14 +64,14 @@ extension JournalFile {
     private func readPeers() throws(JournalError) -> [KnownPeer] {
         var peers: [KnownPeer] = []
         let row = try connection.prepare(PeerRow.select)
-        while try row.step() { peers.append(try PeerRow.read(row, path: path)) }
+        while try row.step() { peers.append(try PeerRow.read(row)) }
         return peers
     }
 
     private func readGroups(_ recovering: inout Recovering) throws(JournalError) {
         let row = try connection.prepare(GroupRow.select(version: Migrations.newest) + " ORDER BY group_id")
         while try row.step() {
-            let group = try GroupRow.read(row, path: path)
+            let group = try GroupRow.read(row)
             replicas[group.group] = group
             guard let number = group.replica else { continue }
             recovering.groups[number] = Recovering.Group(group)
@@ -79,15 +79,15 @@ extension JournalFile {
         }
     }
 
-    private func readCheckpoints(_ recovering: inout Recovering) throws(JournalError) {
+    private func readCheckpoints(_ recovering: Recovering) throws(JournalError) {
         var found = 0
         let row = try connection.prepare(CheckpointRow.select)
         while try row.step() {
-            let (number, checkpoint) = try CheckpointRow.read(row, path: path)
+            let (number, checkpoint) = try CheckpointRow.read(row)
             guard let group = recovering.groups[number] else { continue }
             group.checkpoint = checkpoint
-            group.shard = checkpoint.restored([])
-            group.shard.work = try StateRows.work(of: number, checkpoint, connection, path: path)
+            group.shard = checkpoint.restored
+            group.shard.work = try StateRows.work(of: number, checkpoint, connection)
             group.replica.base = LogPoint(checkpoint.point)
             group.replica.descriptor.configuration = checkpoint.point.configuration
             found += 1
@@ -98,7 +98,7 @@ extension JournalFile {
         let session = try connection.prepare("SELECT \(StateRows.sessionColumns) FROM sessions")
         while try session.step() {
             guard let group = recovering.groups[session.integer(0)] else { continue }
-            group.shard.sessions.append(try StateRows.session(session, path: path))
+            group.shard.sessions.append(try StateRows.session(session))
         }
     }
 
@@ -120,13 +120,13 @@ extension JournalFile {
     private func readTail(_ recovering: inout Recovering) throws(JournalError) {
         nextPosition = max(flushedThrough, try connection.integer("SELECT max(position) FROM journal") ?? 0) + 1
         let row = try connection.prepare(
-            "SELECT \(try JournalRow.columns(connection)), position FROM journal WHERE position > ?1 ORDER BY position")
-        row.bind(1, flushedThrough)
+            "SELECT \(try JournalRow.columns(connection)), position FROM journal WHERE position > ?1 ORDER BY position",
+            [.integer(flushedThrough)])
         while try row.step() {
             let number = row.integer(0)
             let position = row.integer(JournalRow.columnCount)
             let logIndex = LogIndex(row.unsigned(1))
-            let hash = row.isNull(6) ? 0 : JournalRow.entityHash(row.borrowed(6))
+            let hash = JournalRow.entityHash(row)
             if let group = recovering.groups[number] {
                 // Before the first entry there may be trimmed ones that are not deleted yet.
                 guard recovering.ends[number].map({ $0 == logIndex }) ?? (logIndex <= group.replica.first) else {
@@ -137,7 +137,7 @@ extension JournalFile {
                 }
                 if logIndex > group.checkpoint.point.index {
                     guard let entry = JournalRow.entry(row) else {
-                        throw .corrupt(path, "row \(position) of table `journal` holds no entry")
+                        throw .corrupt(path, "row \(position) of table `journal` is not a valid entry")
                     }
                     group.tail.append(entry)
                 }
@@ -153,7 +153,7 @@ extension JournalFile {
     }
 
     /// Reads the entries after the checkpoints that segments list, of all replicas, in the order of the file.
-    private func readFlushedEntries(_ recovering: inout Recovering) throws(JournalError) {
+    private func readFlushedEntries(_ recovering: Recovering) throws(JournalError) {
         var wanted: [(position: Int64, replica: Int64, index: LogIndex)] = []
         for number in recovering.active {
             let base = recovering.groups[number]!.checkpoint.point.index
@@ -182,18 +182,16 @@ extension JournalFile {
     }
 
     /// Verifies a group's checksum chain and checks its log against its other rows.
-    private func check(_ recovering: inout Recovering, _ number: Int64) throws(JournalError) {
+    private func check(_ recovering: Recovering, _ number: Int64) throws(JournalError) {
         let found = recovering.groups[number]!
         let group = found.replica
         let name = group.name
         var last = group.base
-        for entries in [found.flushed, found.tail] {
-            for entry in entries {
-                guard entry.index == last.index.next, entry.term >= last.term, entry.follows(last.checksum) else {
-                    throw .wrongChecksum(path, entry.index, of: group)
-                }
-                last = LogPoint(entry)
+        for entry in [found.flushed, found.tail].joined() {
+            guard entry.index == last.index.next, entry.term >= last.term, entry.follows(last.checksum) else {
+                throw .wrongChecksum(path, entry.index, of: group)
             }
+            last = LogPoint(entry)
         }
         let end = recovering.ends[number] ?? group.first
         guard last.index.next == end else {

@@ -49,9 +49,8 @@ public final class JournalFile {
     /// Whether rows that `reclaim` has yet to delete may contain erased data. True at the start, as a killed process
     /// may have erased something just before.
     var discardsHaveErasedData: Bool
-    /// When `wipeWAL` last ran.
-    var wipeTried: Int64 = 0
-    /// Replicas that hold parts of incoming checkpoints. Listed in `discards` until they are installed, so that a
+    var wipeTriedAt: Int64 = 0
+    /// Replicas that store parts of incoming checkpoints. Listed in `discards` until they are installed, so that a
     /// restart deletes them.
     var staged: [GroupID: Int64] = [:]
     /// The file's `user_version`.
@@ -62,11 +61,11 @@ public final class JournalFile {
     /// When the files were last checked.
     private var watchedAt: Int64 = 0
 
-    init(
-        directory: String, path: String, options: JournalOptions, connection: Connection, lock: FolderLock, row: FileRow
-    ) throws(JournalError) {
+    init(directory: String, options: JournalOptions, connection: Connection, lock: FolderLock, row: FileRow)
+        throws(JournalError)
+    {
         self.directory = directory
-        self.path = path
+        path = connection.path
         self.options = options
         self.connection = connection
         self.lock = lock
@@ -89,7 +88,7 @@ public final class JournalFile {
         watchedAt = monotonicMilliseconds()
     }
 
-    /// Does the same check if the last one is old enough.
+    /// Calls `requireFolder` if the last check is old enough.
     public func watchFolder(every milliseconds: Int64 = watchMilliseconds) throws(JournalError) {
         guard monotonicMilliseconds() - watchedAt >= milliseconds else { return }
         try requireFolder()
@@ -122,19 +121,17 @@ public final class JournalFile {
     public func write(_ batches: [WriteBatch]) throws(JournalError) {
         try requireHealthy()
         guard batches.contains(where: \.needsFlush) else {
-            for batch in batches { noteCommits(batch) }
+            for batch in batches {
+                for case .commit(let group, let index) in batch.operations { noteCommit(active(group), index) }
+            }
             return
         }
         try requireSpace()
         // Skipped if the files were checked a moment ago, after the previous batch. `finish` checks them again.
         try watchFolder(every: Self.commitWatchMilliseconds)
-        try begin()
-        do {
+        try transaction { () throws(JournalError) in
             for batch in batches { try perform(batch.operations) }
             if monotonicMilliseconds() - committedSince >= options.commitDelayMilliseconds { touchCommitted() }
-            try finish()
-        } catch {
-            throw fail(error)
         }
     }
 
@@ -143,17 +140,21 @@ public final class JournalFile {
     /// Writes commit indexes that did not get written along with a batch.
     public func writeCommits() throws(JournalError) {
         try requireHealthy()
-        guard hasCommits else { return }
+        if hasCommits { try transaction(touchCommitted) }
+    }
+
+    public var hasCommits: Bool { !committed.isEmpty }
+
+    /// Runs `body` and commits. Any error after the transaction has begun is final.
+    func transaction(_ body: () throws(JournalError) -> Void) throws(JournalError) {
         try begin()
         do {
-            touchCommitted()
+            try body()
             try finish()
         } catch {
             throw fail(error)
         }
     }
-
-    public var hasCommits: Bool { !committed.isEmpty }
 
     /// Opens the transaction. Nothing is written yet, so a lock held by another process is not a failure.
     func begin() throws(JournalError) {
@@ -176,7 +177,9 @@ public final class JournalFile {
         if isFlushing { try flushPositions() }
         if fileRowChanged {
             fileRowChanged = false
-            try writeFileRow()
+            let row = FileRow(
+                identity: identity, nextReplica: nextReplica, flushedThrough: flushedThrough, createdAt: createdAt)
+            try row.write(statements.replaceFile)
         }
         KillPoint.pass(.beforeCommit)
         try statements.commit.run()
@@ -235,7 +238,7 @@ public final class JournalFile {
         return replica
     }
 
-    /// Marks the group's row to be written at the end of the transaction.
+    /// Schedules the group's row to be written at the end of the transaction.
     func touch(_ group: StoredGroup) {
         if !group.isTouched {
             group.isTouched = true
@@ -243,17 +246,7 @@ public final class JournalFile {
         }
     }
 
-    private func writeFileRow() throws(JournalError) {
-        let row = FileRow(
-            identity: identity, nextReplica: nextReplica, flushedThrough: flushedThrough, createdAt: createdAt)
-        try row.write(statements.replaceFile)
-    }
-
     // MARK: Commit indexes
-
-    private func noteCommits(_ batch: WriteBatch) {
-        for case .commit(let group, let index) in batch.operations { noteCommit(active(group), index) }
-    }
 
     private func noteCommit(_ group: StoredGroup, _ index: LogIndex) {
         precondition(index <= group.last.index, "group \(group.group): commit \(index) is after \(group.last.index)")

@@ -39,13 +39,11 @@ public final class JournalFolder {
 
     /// The journal's identity; nil if it is unreadable.
     public func identity() -> FileIdentity? {
-        do throws(JournalError) {
-            let connection = try Connection(path: path + "/" + JournalFile.fileName, access: .readOnly)
-            defer { connection.close() }
-            return try FileRow.read(connection).identity
-        } catch {
+        guard let connection = try? Connection(path: path + "/" + JournalFile.fileName, access: .readOnly) else {
             return nil
         }
+        defer { connection.close() }
+        return try? FileRow.read(connection).identity
     }
 
     /// Renames the folder durably. Its contents stay the same.
@@ -62,7 +60,7 @@ public final class JournalFolder {
 /// The kernel drops the lock when the process ends, however it ends. It is a `flock` lock, which also keeps out a
 /// second opening by the same process; POSIX record locks would not.
 ///
-/// The file also holds a `WALNote`.
+/// The file also stores a `WALNote`.
 final class FolderLock {
     private var descriptor: Int32
 
@@ -71,19 +69,19 @@ final class FolderLock {
         descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LocalFileSystem.failure(path) }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            let isHeld = errno == EWOULDBLOCK
+            let isLocked = errno == EWOULDBLOCK
             let reason = LocalFileSystem.reason()
             let owner = Self.owner(descriptor)
             close(descriptor)
-            throw isHeld ? .inUse(folder, by: owner) : .cannotWrite(path, "flock: \(reason)")
+            throw isLocked ? .inUse(folder, by: owner) : .cannotWrite(path, "flock: \(reason)")
         }
-        noteFound = WALNote(line: Self.read(descriptor, at: Self.noteOffset))
+        previousNote = WALNote(line: Self.read(descriptor, at: Self.noteOffset))
         // Only for the error message that a second process shows.
         write(Array("process \(getpid())".utf8), at: 0)
     }
 
     /// The note that the last process left, if it did not shut down cleanly.
-    let noteFound: WALNote?
+    let previousNote: WALNote?
     /// The first line is padded to this length.
     private static let noteOffset = 32
 
@@ -200,7 +198,7 @@ struct FolderWatch {
         return nil
     }
 
-    /// A WAL that was cut and then written beyond the cut is long enough, but has zeros where frames were.
+    /// A WAL that was truncated and then written beyond its new end is long enough, but has zeros where frames were.
     private func checkFrames(_ extent: WALExtent, _ connection: Connection) -> String? {
         guard extent.frames > 0 else { return nil }
         // A failed read proves nothing.
@@ -208,8 +206,8 @@ struct FolderWatch {
             return "journal.db-wal has lost its beginning"
         }
         guard let known, known.frames > 0, known.salt == extent.salt, known.frames <= extent.frames else { return nil }
-        let place = WALExtent.offset(ofFrame: known.frames - 1) + WALExtent.saltInFrame
-        return connection.walWord(at: place) ?? extent.salt == extent.salt
+        let offset = WALExtent.offset(ofFrame: known.frames - 1) + WALExtent.saltInFrame
+        return connection.walWord(at: offset) ?? extent.salt == extent.salt
             ? nil : "journal.db-wal has lost frame \(known.frames)"
     }
 

@@ -28,7 +28,7 @@ enum JournalSchema {
     /// Replaces the views that are missing or differ from `sql`, in one transaction. Writes nothing if there are none.
     ///
     /// Leaves other views and the schema version alone, so the previous release can still open the file. Keeps a copy of
-    /// each new definition, by which a release with other views tells it from a damaged one.
+    /// each new definition, so that a release with other views can distinguish it from a damaged one.
     static func updateViews(_ connection: Connection, to sql: String = Migrations.views) throws(JournalError) {
         let found = try definitions(connection)
         var wanted = try views(createdBy: [sql])
@@ -47,9 +47,7 @@ enum JournalSchema {
         let copy = try connection.prepare("INSERT OR REPLACE INTO view_definitions VALUES (?1, ?2)")
         for (name, definition) in changed.sorted(by: <) {
             try connection.execute("DROP VIEW IF EXISTS \(name); \(definition)")
-            copy.bind(1, name)
-            copy.bind(2, definition)
-            try copy.run()
+            try copy.run([.text(Array(name.utf8)), .text(Array(definition.utf8))])
         }
         KillPoint.pass(.migration)
         try connection.execute("RELEASE views")

@@ -4,7 +4,7 @@ import HoldfastPrimitives
 /// How much of the WAL was acknowledged, noted in the folder's lock file after each commit.
 ///
 /// SQLite ends the WAL at the first wrong checksum and treats the rest as never written. So after a flipped bit it
-/// silently opens without some committed transactions. The note says how far the WAL must be valid.
+/// silently opens without some committed transactions. The note records how far the WAL must be valid.
 ///
 /// The note is not flushed, as that would double the cost of a commit. After a power cut it may be older than the WAL,
 /// or belong to an earlier round and mean nothing, but it never claims too much. Beyond the note, the WAL itself shows
@@ -61,16 +61,16 @@ struct WALNote: Hashable {
             return isBlank && note == nil ? nil : "the header of its write-ahead log is damaged"
         }
         let noted = header.salt == note?.salt ? note!.frames : 0
-        guard let problem = header.problem(files, wal, noted: noted) else { return nil }
+        guard let problem = header.problem(noted: noted) else { return nil }
         // A writer may have continued or restarted the WAL meanwhile.
-        guard WALHeader(files, wal)?.salt == header.salt, header.problem(files, wal, noted: noted) == problem else {
+        guard WALHeader(files, wal)?.salt == header.salt, header.problem(noted: noted) == problem else {
             return nil
         }
         return problem
     }
 }
 
-/// The first 32 bytes of a WAL.
+/// The first 32 bytes of a WAL, against which its frames are checked.
 struct WALHeader {
     static let bytes = 32
     private static let frameHeaderBytes = 24
@@ -78,6 +78,8 @@ struct WALHeader {
     private static let framesPerRead = 256
 
     let salt: UInt64
+    private let files: any FileSystem
+    private let wal: String
     private let pageBytes: Int
     private let isBigEndian: Bool
     private let checksum: (UInt32, UInt32)
@@ -87,6 +89,8 @@ struct WALHeader {
         guard let bytes = try? files.read(wal, 0..<Self.bytes)[...], bytes.count == Self.bytes else { return nil }
         let magic = Self.word(bytes, 0)
         guard magic & ~1 == 0x377F_0682 else { return nil }
+        self.files = files
+        self.wal = wal
         isBigEndian = magic & 1 == 1
         pageBytes = Int(Self.word(bytes, 8))
         salt = UInt64(Self.word(bytes, 16)) << 32 | UInt64(Self.word(bytes, 20))
@@ -99,19 +103,19 @@ struct WALHeader {
     private var frameBytes: Int { Self.frameHeaderBytes + pageBytes }
 
     /// Describes damage in this round, given that at least `noted` frames were acknowledged.
-    func problem(_ files: any FileSystem, _ wal: String, noted: Int) -> String? {
-        let good = extent(files, wal).good
+    func problem(noted: Int) -> String? {
+        let good = extent().good
         if good < noted {
             return "frame \(good + 1) of \(noted) committed ones in its write-ahead log is damaged or missing"
         }
-        guard hasTransaction(after: good, files, wal) else { return nil }
+        guard hasTransaction(after: good) else { return nil }
         return "frame \(good + 1) of its write-ahead log is damaged, and transactions were written after it"
     }
 
     /// The number of valid frames from the first one on, and how many of them belong to complete transactions.
-    func extent(_ files: any FileSystem, _ wal: String) -> (good: Int, committed: Int) {
+    func extent() -> (good: Int, committed: Int) {
         var (sum, good, committed) = (checksum, 0, 0)
-        walk(files, wal, from: 0) { frame, _ in
+        walk(from: 0) { frame, _ in
             guard isGood(frame, &sum) else { return false }
             good += 1
             if Self.isCommit(frame) { committed = good }
@@ -121,22 +125,21 @@ struct WALHeader {
     }
 
     /// Whether a transaction after frame `bad` exists. If so, that frame had been flushed and is damaged.
-    private func hasTransaction(after bad: Int, _ files: any FileSystem, _ wal: String) -> Bool {
+    private func hasTransaction(after bad: Int) -> Bool {
         var hasEnded = false
         var isFound = false
-        walk(files, wal, from: bad) { frame, place in
+        walk(from: bad) { frame, offset in
             guard isOfThisRound(frame) else { return true }
             isFound = hasEnded
-            // A header across two sectors may be partly of an earlier round, so its commit mark proves nothing.
-            if Self.isCommit(frame), place % 512 <= 512 - Self.frameHeaderBytes { hasEnded = true }
+            // A header across two sectors may be partly of an earlier round, so its commit field proves nothing.
+            if Self.isCommit(frame), offset % 512 <= 512 - Self.frameHeaderBytes { hasEnded = true }
             return !isFound
         }
         return isFound
     }
 
-    /// Passes complete frames and their places in the file to `body` until it returns false.
-    private func walk(_ files: any FileSystem, _ wal: String, from first: Int, _ body: (ArraySlice<UInt8>, Int) -> Bool)
-    {
+    /// Passes complete frames and their offsets in the file to `body` until it returns false.
+    private func walk(from first: Int, _ body: (ArraySlice<UInt8>, Int) -> Bool) {
         var start = Self.bytes + first * frameBytes
         while true {
             guard let bytes = try? files.read(wal, start..<start + Self.framesPerRead * frameBytes),
@@ -150,9 +153,7 @@ struct WALHeader {
     }
 
     /// How many bytes of the file belong to complete transactions.
-    func committedBytes(_ files: any FileSystem, _ wal: String) -> Int {
-        Self.bytes + extent(files, wal).committed * frameBytes
-    }
+    func committedBytes() -> Int { Self.bytes + extent().committed * frameBytes }
 
     private func isOfThisRound(_ frame: ArraySlice<UInt8>) -> Bool {
         let start = frame.startIndex
@@ -178,14 +179,14 @@ struct WALHeader {
         bytes.withUnsafeBytes { bytes in
             var (first, second) = start
             // A plain loop: the WAL has megabytes, and iterators are slow in debug builds.
-            var place = bytes.baseAddress!
-            let end = place + (bytes.count & ~7)
-            while place < end {
-                let left = place.loadUnaligned(as: UInt32.self)
-                let right = (place + 4).loadUnaligned(as: UInt32.self)
+            var next = bytes.baseAddress!
+            let end = next + (bytes.count & ~7)
+            while next < end {
+                let left = next.loadUnaligned(as: UInt32.self)
+                let right = (next + 4).loadUnaligned(as: UInt32.self)
                 first = first &+ (isBigEndian ? left.bigEndian : left.littleEndian) &+ second
                 second = second &+ (isBigEndian ? right.bigEndian : right.littleEndian) &+ first
-                place += 8
+                next += 8
             }
             return (first, second)
         }

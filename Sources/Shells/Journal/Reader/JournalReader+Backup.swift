@@ -44,8 +44,8 @@ extension JournalReader {
         return verification
     }
 
-    /// Takes a journal that no process has open out of WAL mode, so that it stays a single file and can be read from a
-    /// read-only disk. Flushes it.
+    /// Switches a journal that no process has open out of WAL mode, so that it stays a single file and can be read from
+    /// a read-only disk. Flushes it.
     public static func makeSingleFile(_ path: String) throws(JournalError) {
         let connection = try Connection(path: path, access: .readWrite)
         defer { connection.close() }
@@ -81,7 +81,7 @@ extension JournalReader {
             if result & 0xff == SQLITE_FULL {
                 throw JournalError(
                     .full,
-                    "The disk is full: no backup could be written to \(draft). Nothing was kept; free space there, or name another place."
+                    "The disk is full: no backup could be written to \(draft). Nothing was kept; free space there, or name another path."
                 )
             }
             guard result == SQLITE_DONE else { throw target.error(result, doing: "backup") }

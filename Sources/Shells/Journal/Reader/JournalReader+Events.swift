@@ -26,7 +26,7 @@ extension JournalReader {
             bytesMax: bytesMax, isWanted: isWanted)[0]
     }
 
-    /// Does the same for several entities in one walk.
+    /// Reads several entities' events in one walk.
     /// - Parameter bytesMax: applies to each entity.
     func events(
         _ id: GroupID, _ pages: [EventPage], from: LogIndex = .zero, committed: LogIndex = .zero, bytesMax: Int = .max,
@@ -37,46 +37,49 @@ extension JournalReader {
             guard let group = try group(id), let replica = group.replica else { return walk.events }
             // The writer's index first: positions move from it to segments, never back.
             let run = index.run(replica)
-            for place in walk.scans.indices where walk.scans[place].after > 0 {
-                walk.scans[place].from = max(
-                    walk.scans[place].from, try startIndex(of: walk.scans[place], in: group, isWanted))
+            for slot in walk.scans.indices where walk.scans[slot].after > 0 {
+                walk.scans[slot].from = max(
+                    walk.scans[slot].from, try startIndex(of: walk.scans[slot], in: group, isWanted))
             }
             let segment = try connection.prepare(
-                Segment.select + " WHERE replica = \(replica) AND first_index + count > ?1 ORDER BY first_index")
-            segment.bind(1, walk.from.rawValue)
+                Segment.select + " WHERE replica = \(replica) AND first_index + count > ?1 ORDER BY first_index",
+                [.unsigned(walk.from.rawValue)])
             while !walk.isDone, try segment.step() {
                 guard isWanted() else {
                     segment.reset()
                     return walk.events
                 }
-                try collect(Segment(segment, path: path).run, in: group, &walk)
+                try collect(Segment(segment).run, in: group, &walk)
             }
             if !walk.isDone, let run { try collect(run, in: group, &walk) }
             return walk.events
         }
     }
 
-    /// The last segment whose first entry of this entity holds an event of revision `after + 1` at most. Revisions only
-    /// grow along the log, so earlier segments hold nothing above `after`.
+    /// Finds the last segment in which the entity's first event has a revision of `after + 1` at most. Revisions only
+    /// grow along the log, so earlier segments can be skipped.
     private func startIndex(of scan: EventScan, in group: StoredGroup, _ isWanted: () -> Bool) throws(JournalError)
         -> LogIndex
     {
         let row = try connection.prepare(
-            "SELECT first_index FROM segments WHERE replica = \(group.replica ?? 0) AND first_index > ?1 ORDER BY first_index"
-        )
-        row.bind(1, scan.from.rawValue)
+            "SELECT first_index FROM segments WHERE replica = \(group.replica ?? 0) AND first_index > ?1 ORDER BY first_index",
+            [.unsigned(scan.from.rawValue)])
         var firsts: [LogIndex] = []
         while try row.step() { firsts.append(LogIndex(row.unsigned(0))) }
         var (low, high) = (-1, firsts.count)
         while high - low > 1, isWanted() {
             let middle = low + (high - low) / 2
-            var place = middle
+            var candidate = middle
             var revision: UInt64?
-            while place < high, revision == nil {
-                revision = try firstRevision(in: firsts[place], of: scan, in: group)
-                if revision == nil { place += 1 }
+            while candidate < high, revision == nil {
+                revision = try firstRevision(in: firsts[candidate], of: scan, in: group)
+                if revision == nil { candidate += 1 }
             }
-            if let revision, revision <= scan.after || revision - 1 <= scan.after { low = place } else { high = middle }
+            if let revision, revision <= scan.after || revision - 1 <= scan.after {
+                low = candidate
+            } else {
+                high = middle
+            }
         }
         return low < 0 ? .zero : firsts[low]
     }
@@ -88,7 +91,7 @@ extension JournalReader {
         let row = try connection.prepare(Segment.select + " WHERE replica = \(group.replica ?? 0) AND first_index = ?1")
         row.bind(1, first.rawValue)
         guard try row.step() else { return nil }
-        let segment = try Segment(row, path: path)
+        let segment = try Segment(row)
         row.reset()
         for offset in segment.positions.indices where segment.hashes[offset] == scan.hash {
             let index = segment.first + offset
@@ -98,8 +101,7 @@ extension JournalReader {
                 entry.follows(before), entry.type == .record
             else { continue }  // If the walk reads a damaged entry, it reports it.
             guard let record = try? EntryRecord(encoded: entry.payload), record.entity == scan.entity,
-                record.firstRevision > 0,
-                !JSONArray.elements(record.events).isEmpty
+                record.firstRevision > 0, !JSONArray.elements(record.events).isEmpty
             else { continue }
             return record.firstRevision
         }
@@ -122,25 +124,23 @@ extension JournalReader {
     }
 
     /// Collects the entities' events from these entries.
-    private func collect(
-        _ run: PositionIndex.Run, in group: StoredGroup, _ walk: inout EventWalk
-    ) throws(JournalError) {
+    private func collect(_ run: PositionIndex.Run, in group: StoredGroup, _ walk: inout EventWalk) throws(JournalError)
+    {
         let start = walk.from > run.first ? walk.from - run.first : 0
         guard start < run.positions.count else { return }
         let (filter, hashes) = (walk.filter, run.hashes)
         for offset in start..<hashes.count where filter[EventWalk.bucket(of: hashes[offset])] {
-            for place in walk.places[run.hashes[offset]] ?? [] where !walk.scans[place].isDone {
-                walk.scans[place].isDone = try collect(offset, of: run, in: group, &walk.scans[place])
-                if walk.scans[place].isDone, walk.isDone { return }
+            for slot in walk.slots[run.hashes[offset]] ?? [] where !walk.scans[slot].isDone {
+                walk.scans[slot].isDone = try collect(offset, of: run, in: group, &walk.scans[slot])
+                if walk.scans[slot].isDone, walk.isDone { return }
             }
         }
     }
 
     /// Collects an entry's events if they are the entity's; true if the walk can end.
-    private func collect(
-        _ offset: Int, of run: PositionIndex.Run, in group: StoredGroup,
-        _ scan: inout EventScan
-    ) throws(JournalError) -> Bool {
+    private func collect(_ offset: Int, of run: PositionIndex.Run, in group: StoredGroup, _ scan: inout EventScan)
+        throws(JournalError) -> Bool
+    {
         let index = run.first + offset
         // An entry may be found in both the run and a segment while it moves from one to the other.
         if index < max(group.first, scan.from) || scan.events.last.map({ index <= $0.index }) ?? false { return false }
@@ -148,10 +148,8 @@ extension JournalReader {
         guard let entry = try log.entry(group.replica!, index, at: run.positions[offset]),
             let before = try checksum(before: offset, of: run, in: group)
         else { return true }
-        guard entry.follows(before) else {
-            throw .wrongChecksum(path, index, of: group)
-        }
-        // An entry that is not a record holds no events.
+        guard entry.follows(before) else { throw .wrongChecksum(path, index, of: group) }
+        // An entry that is not a record has no events.
         guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload), record.entity == scan.entity
         else { return false }
         var revision = record.firstRevision
@@ -185,8 +183,8 @@ extension JournalReader {
     {
         let start: LogCursor
         switch selection.start {
-        case .after(let place): start = place
-        case .oldest, .end: start = try placeBeforeFirst(of: id)
+        case .after(let cursor): start = cursor
+        case .oldest, .end: start = try cursorBeforeFirst(of: id)
         }
         // Every shard of a kind is asked for a share of the page, so long events make short pages.
         let bytesMax =
@@ -201,7 +199,7 @@ extension JournalReader {
             return !walk.isFull && bytes < bytesMax
         }
         guard let term else {
-            let oldest = try placeBeforeFirst(of: id)
+            let oldest = try cursorBeforeFirst(of: id)
             // Only events before the log's start can have been trimmed.
             return FeedPage(through: oldest, isLast: false, standing: start.index < oldest.index ? .trimmed : .otherLog)
                 .encoded()
@@ -213,7 +211,7 @@ extension JournalReader {
     /// Larger than most entries.
     private static let entryBytes = 512
 
-    private func placeBeforeFirst(of id: GroupID) throws(JournalError) -> LogCursor {
+    private func cursorBeforeFirst(of id: GroupID) throws(JournalError) -> LogCursor {
         try reading { () throws(JournalError) in
             let point = try group(id)?.beforeFirst
             return LogCursor(index: point?.index ?? .zero, term: point?.term ?? .zero)
@@ -241,8 +239,7 @@ extension JournalReader {
             }
             // Keys outlive their trimmed entries.
             let key = try connection.prepare(
-                "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1")
-            key.bindText(1, copying: entity)
+                "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1", [.text(entity)])
             while try key.step() { traces.keys.append(key.bytes(0)) }
             return traces
         }
@@ -279,9 +276,9 @@ struct EventPage {
 /// The state of a walk over a group's entries for the events of some entities.
 private struct EventWalk {
     var scans: [EventScan]
-    /// The places in `scans` by entity hash.
-    let places: [UInt32: [Int]]
-    /// Whether `places` has a hash of a bucket. This rules most entries out much faster than the dictionary.
+    /// The indexes into `scans` by entity hash.
+    let slots: [UInt32: [Int]]
+    /// Whether `slots` has a hash of a bucket. This rules most entries out much faster than the dictionary.
     private(set) var filter = [Bool](repeating: false, count: 1 << 14)
 
     static func bucket(of hash: UInt32) -> Int { Int(hash >> 18) }
@@ -289,7 +286,7 @@ private struct EventWalk {
     init(_ pages: [EventPage], from: LogIndex, committed: LogIndex, bytesMax: Int) {
         let scans = pages.map { EventScan($0, from: from, committed: committed, bytesMax: bytesMax) }
         self.scans = scans
-        places = Dictionary(grouping: scans.indices) { scans[$0].hash }
+        slots = Dictionary(grouping: scans.indices) { scans[$0].hash }
         for scan in scans { filter[Self.bucket(of: scan.hash)] = true }
     }
 
@@ -308,7 +305,6 @@ private struct EventScan {
     var from: LogIndex
     let committed: LogIndex
     let bytesMax: Int
-    /// Whether the search is complete.
     var isDone: Bool
     private(set) var events: [StoredEvent] = []
     private var bytes = 0
@@ -337,44 +333,21 @@ private struct EventScan {
 enum JSONArray {
     /// Empty if the text is not an array. Does not validate the elements: the node did so before it journaled them.
     static func elements(_ text: [UInt8]) -> [[UInt8]] {
-        var elements: [[UInt8]] = []
-        var depth = 0
-        var isString = false
-        var start: Int?
-        var offset = 0
-        while offset < text.count {
-            let byte = text[offset]
-            if isString {
-                if byte == UInt8(ascii: "\\") { offset += 1 } else if byte == UInt8(ascii: "\"") { isString = false }
-            } else {
-                switch byte {
-                case UInt8(ascii: "\""):
-                    isString = true
-                    if depth == 1, start == nil { start = offset }
-                case UInt8(ascii: "["), UInt8(ascii: "{"):
-                    if depth == 1, start == nil { start = offset }
-                    depth += 1
-                case UInt8(ascii: "]"), UInt8(ascii: "}"):
-                    depth -= 1
-                    if depth == 0, let first = start { elements.append(trimmed(text[first..<offset])) }
-                    if depth <= 0 { return elements }
-                case UInt8(ascii: ",") where depth == 1:
-                    if let first = start { elements.append(trimmed(text[first..<offset])) }
-                    start = nil
-                case UInt8(ascii: " "), UInt8(ascii: "\n"), UInt8(ascii: "\r"), UInt8(ascii: "\t"): break
-                default:
-                    if depth == 0 { return [] }
-                    if depth == 1, start == nil { start = offset }
-                }
+        text.withUnsafeBytes { text in
+            let array = trimmed(text)
+            var elements: [[UInt8]] = []
+            var offset = 0
+            while let element = EventArray.next(in: array, from: &offset).map(trimmed) {
+                if !element.isEmpty { elements.append(Array(element)) }
             }
-            offset += 1
+            return offset == array.count - 1 ? elements : []
         }
-        return []
     }
 
-    private static func trimmed(_ slice: ArraySlice<UInt8>) -> [UInt8] {
-        var slice = slice
-        while let last = slice.last, last == 0x20 || last == 0x0A || last == 0x0D || last == 0x09 { slice.removeLast() }
-        return Array(slice)
+    private static func trimmed(_ bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 }
+        var rest = bytes.drop(while: isSpace)
+        while let last = rest.last, isSpace(last) { rest.removeLast() }
+        return UnsafeRawBufferPointer(rebasing: rest)
     }
 }

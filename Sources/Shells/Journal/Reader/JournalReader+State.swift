@@ -11,9 +11,7 @@ extension JournalReader {
     /// Keys that have left the checkpoint's window count as absent, even if their rows are not deleted yet.
     public func load(_ id: GroupID, _ requests: [LoadRequest]) throws(JournalError) -> [LoadResult] {
         var results = try reading { () throws(JournalError) in
-            guard let replica = try group(id)?.replica else {
-                return requests.map { _ in LoadResult() }
-            }
+            guard let replica = try group(id)?.replica else { return requests.map { _ in LoadResult() } }
             var results: [LoadResult] = []
             results.reserveCapacity(requests.count)
             for request in requests {
@@ -36,11 +34,11 @@ extension JournalReader {
     private func loadEvents(into results: inout [LoadResult], _ requests: [LoadRequest], _ id: GroupID)
         throws(JournalError)
     {
-        var wanted: [(place: Int, stored: StoredState, count: UInt64)] = []
-        for (place, request) in requests.enumerated() where request.isRebuild {
-            guard let stored = results[place].state else { continue }
+        var wanted: [(slot: Int, stored: StoredState, count: UInt64)] = []
+        for (slot, request) in requests.enumerated() where request.isRebuild {
+            guard let stored = results[slot].state else { continue }
             let count = (stored.revision &+ UInt64(stored.unappliedCount)).subtractingReportingOverflow(request.origin)
-            if !count.overflow { wanted.append((place, stored, count.partialValue)) }
+            if !count.overflow { wanted.append((slot, stored, count.partialValue)) }
         }
         guard !wanted.isEmpty else { return }
         let limit = max(1, Self.partCountMax / wanted.count)
@@ -48,14 +46,14 @@ extension JournalReader {
             id,
             wanted.map {
                 EventPage(
-                    entity: requests[$0.place].entity, after: requests[$0.place].origin,
+                    entity: requests[$0.slot].entity, after: requests[$0.slot].origin,
                     limit: Int(min($0.count, UInt64(limit))))
             },
             committed: LogIndex(1 << 62), bytesMax: max(1, Self.partBytesMax / wanted.count))
-        for (events, (place, stored, count)) in zip(found, wanted) {
-            guard events.first?.revision == requests[place].origin + 1 || count == 0 else { continue }
-            results[place].state = StoredState(events: runs(of: events), insteadOf: stored)
-            results[place].isPart = UInt64(events.count) != count
+        for (events, (slot, stored, count)) in zip(found, wanted) {
+            guard events.first?.revision == requests[slot].origin + 1 || count == 0 else { continue }
+            results[slot].state = StoredState(events: runs(of: events), insteadOf: stored)
+            results[slot].isPart = UInt64(events.count) != count
         }
     }
 
@@ -93,7 +91,7 @@ extension JournalReader {
         row.bindText(3, copying: key)
         guard try row.step() else { return nil }
         defer { row.reset() }
-        return try StateRows.key(row, replica, path: path)
+        return try StateRows.key(row, replica)
     }
 
     /// The group's complete state as of its newest checkpoint; nil if there is no such group or checkpoint.
@@ -111,11 +109,11 @@ extension JournalReader {
             while try entity.step() { state.entities.append(try StateRows.entity(entity, replica, path: path)) }
             let session = try connection.prepare(
                 "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
-            while try session.step() { state.sessions.append(try StateRows.session(session, path: path)) }
+            while try session.step() { state.sessions.append(try StateRows.session(session)) }
             let key = try connection.prepare(
                 "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
-            while try key.step() { state.keys.append(try StateRows.key(key, replica, path: path)) }
-            state.work = try StateRows.work(of: replica, found, connection, path: path)
+            while try key.step() { state.keys.append(try StateRows.key(key, replica)) }
+            state.work = try StateRows.work(of: replica, found, connection)
             return WholeCheckpoint(point: found.point, state: state)
         }
     }
@@ -124,13 +122,13 @@ extension JournalReader {
     func checkWork(of replica: Int64) throws(JournalError) {
         // A damaged checkpoint has a report of its own.
         guard let checkpoint = try? checkpointRow(replica) else { return }
-        _ = try StateRows.work(of: replica, checkpoint, connection, path: path)
+        _ = try StateRows.work(of: replica, checkpoint, connection)
     }
 
     func checkpointRow(_ replica: Int64) throws(JournalError) -> CheckpointRow {
         let row = try connection.prepare(CheckpointRow.select + " WHERE replica = \(replica)")
         guard try row.step() else { throw .corrupt(path, "replica \(replica) has no checkpoint") }
-        return try CheckpointRow.read(row, path: path).row
+        return try CheckpointRow.read(row).row
     }
 
     // MARK: Digests
@@ -156,7 +154,7 @@ extension JournalReader {
                 let positions = try log.positions(
                     replica, from: digest.index.next, limit: min(through - digest.index, 4_096))
                 for position in positions where digest.bytes < bytesMax && digest.damage == nil {
-                    take(position, of: replica, in: group, into: &digest)
+                    extend(&digest, byRow: position, of: replica, in: group)
                 }
                 if digest.damage != nil { break }
                 if positions.isEmpty {
@@ -178,9 +176,8 @@ extension JournalReader {
             var digests = StateDigests(index: try checkpointRow(replica).point.index)
             guard index == .zero || index == digests.index else { return digests }
             let row = try connection.prepare(
-                "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica) AND entity > ?1 ORDER BY entity"
-            )
-            row.bindText(1, copying: entity)
+                "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica) AND entity > ?1 ORDER BY entity",
+                [.text(entity)])
             defer { row.reset() }
             while try row.step() {
                 guard digests.add(try StateRows.entity(row, replica, path: path)) else { return digests }
@@ -197,11 +194,12 @@ extension JournalReader {
         return from < group.first ? nil : try point(before: from, in: group, replica)
     }
 
-    private func take(_ position: Int64, of replica: Int64, in group: StoredGroup, into digest: inout ReplicaDigest) {
+    private func extend(_ digest: inout ReplicaDigest, byRow position: Int64, of replica: Int64, in group: StoredGroup)
+    {
         let next = digest.index.next
         do throws(JournalError) {
             guard let entry = try log.entry(replica, next, at: position) else {
-                digest.damage = "row \(position) does not hold entry \(next) of \(group.name)"
+                digest.damage = "row \(position) is not entry \(next) of \(group.name)"
                 return
             }
             guard entry.follows(digest.checksum) else {
@@ -228,7 +226,7 @@ public struct WholeCheckpoint: Sendable {
     }
 }
 
-/// The same in its encoded form: `bytes` are `ShardCheckpoint.encoded()`.
+/// A `WholeCheckpoint` in encoded form: `bytes` are `ShardCheckpoint.encoded()`.
 public struct EncodedCheckpoint: Sendable {
     public var point: SnapshotPoint
     public var bytes: [UInt8]

@@ -31,7 +31,9 @@ public final class JournalReader {
     /// - Parameter index: the writer's, if it is in this process.
     init(path: String, index: PositionIndex?, options: JournalOptions = JournalOptions()) throws(JournalError) {
         guard options.files.size(path) != nil else { throw .notFound(path) }
-        if index == nil { try JournalFile.inspect(path, options, forWriting: false) }
+        if index == nil {
+            _ = try JournalFile.checkedVersion(path, options, Connection.readingAccess(path, options.files))
+        }
         connection = try Connection(
             path: path, access: index == nil ? Connection.readingAccess(path, options.files) : .readOnly,
             vfs: options.vfs)
@@ -80,7 +82,7 @@ public final class JournalReader {
         while try row.step() {
             let logIndex = LogIndex(row.unsigned(1))
             let position = row.integer(2)
-            let hash = row.isNull(3) ? 0 : JournalRow.entityHash(row.borrowed(3))
+            let hash = JournalRow.entityHash(row, column: 3)
             let replica = row.integer(0)
             if let run = index.run(replica), run.end != logIndex {
                 row.reset()
@@ -96,7 +98,7 @@ public final class JournalReader {
         row.bind(1, Int64(group.rawValue))
         guard try row.step() else { return nil }
         defer { row.reset() }
-        let found = try GroupRow.read(row, path: path)
+        let found = try GroupRow.read(row)
         return found.replica == nil ? nil : found
     }
 
@@ -141,9 +143,7 @@ public final class JournalReader {
                         log.dropCache()
                         return before.term
                     }
-                    guard entry.follows(checksum) else {
-                        throw .wrongChecksum(path, next, of: group)
-                    }
+                    guard entry.follows(checksum) else { throw .wrongChecksum(path, next, of: group) }
                     guard body(entry) else { return before.term }
                     checksum = entry.checksum
                     next = next.next
@@ -166,9 +166,7 @@ public final class JournalReader {
             log.dropCache()
             return nil
         }
-        guard entry.follows(earlier.checksum) else {
-            throw .wrongChecksum(path, entry.index, of: group)
-        }
+        guard entry.follows(earlier.checksum) else { throw .wrongChecksum(path, entry.index, of: group) }
         return LogPoint(entry)
     }
 
@@ -219,5 +217,4 @@ public struct LoadedEntries: Hashable, Sendable {
     public var previousTerm: Term?
     /// Contiguous entries from the requested index on; empty if that entry is trimmed, truncated or not yet written.
     public var entries: [Entry]
-
 }

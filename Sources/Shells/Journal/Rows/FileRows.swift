@@ -10,18 +10,15 @@ struct FileRow {
     var flushedThrough: Int64
     var createdAt: Int64
 
-    var checksum: UInt64 {
-        var sum = RowChecksum("file")
-        sum.mix(identity.file.description)
-        sum.mix(identity.cluster?.description)
-        sum.mix(identity.node.map { Int64($0.rawValue) })
-        sum.mix(identity.name)
-        sum.mix(identity.starts.count)
-        sum.mix(nextReplica)
-        sum.mix(flushedThrough)
-        sum.mix(createdAt)
-        return sum.value
+    private var columns: [SQLValue] {
+        [
+            .optionalText(identity.file.description), .optionalText(identity.cluster?.description),
+            .optionalInteger(identity.node.map { Int64($0.rawValue) }), .optionalText(identity.name),
+            .unsigned(identity.starts.count), .integer(nextReplica), .integer(flushedThrough), .integer(createdAt),
+        ]
     }
+
+    private var checksum: UInt64 { RowChecksum.of("file", columns) }
 
     /// Reads the identity without the processes of its starts, which `StartRow` reads.
     static func read(_ connection: Connection) throws(JournalError) -> FileRow {
@@ -34,7 +31,7 @@ struct FileRow {
         let cluster: UniqueID? = row.isNull(1) ? nil : UniqueID(row.text(1))
         guard let file = UniqueID(row.text(0)), row.isNull(1) || cluster != nil,
             let node = row.isNull(2) ? 0 : UInt32(exactly: row.integer(2))
-        else { throw .corrupt(connection.path, "the table `file` holds malformed identities") }
+        else { throw .corrupt(connection.path, "the table `file` has malformed identities") }
         let found = FileRow(
             identity: FileIdentity(
                 file: file, cluster: cluster, node: row.isNull(2) ? nil : NodeID(node),
@@ -46,18 +43,7 @@ struct FileRow {
         return found
     }
 
-    func write(_ statement: Statement) throws(JournalError) {
-        statement.bind(1, identity.file.description)
-        statement.bind(2, identity.cluster?.description)
-        statement.bind(3, identity.node.map { Int64($0.rawValue) })
-        statement.bind(4, identity.name)
-        statement.bind(5, identity.starts.count)
-        statement.bind(6, nextReplica)
-        statement.bind(7, flushedThrough)
-        statement.bind(8, createdAt)
-        statement.bind(9, checksum)
-        try statement.run()
-    }
+    func write(_ statement: Statement) throws(JournalError) { try statement.run(columns + [.unsigned(checksum)]) }
 
     static let replace = """
         INSERT OR REPLACE INTO file (id, file_uuid, cluster_uuid, node, name, start_counter, next_replica, flushed_through,
@@ -83,28 +69,15 @@ enum GroupRow {
     }
 
     static func write(_ group: StoredGroup, with statement: Statement) throws(JournalError) {
-        statement.bind(1, Int64(group.group.rawValue))
-        statement.bind(2, group.replica)
-        statement.bind(3, group.descriptor.kind)
-        statement.bind(4, group.descriptor.number)
-        statement.bind(5, group.term.rawValue)
-        statement.bind(6, group.vote.map { Int64($0.rawValue) })
-        statement.bind(7, group.commit.rawValue)
-        statement.bind(8, group.first.rawValue)
-        statement.bind(9, group.beforeFirst.term.rawValue)
-        statement.bind(10, group.beforeFirst.checksum)
-        statement.bind(11, group.promised?.term.rawValue ?? 0)
-        statement.bind(12, group.promised?.index.rawValue ?? 0)
-        statement.bind(13, checksum(group))
-        try statement.run()
+        try statement.run(columns(group) + [.unsigned(checksum(group))])
     }
 
     /// Reads the current row of `select`, without its configuration.
-    static func read(_ row: Statement, path: String) throws(JournalError) -> StoredGroup {
+    static func read(_ row: Statement) throws(JournalError) -> StoredGroup {
         guard let group = UInt32(exactly: row.integer(0)),
             let vote = row.isNull(5) ? 0 : UInt32(exactly: row.integer(5)),
             row.integer(7) > 0
-        else { throw .corrupt(path, "table `groups` has malformed numbers for group \(row.integer(0))") }
+        else { throw .corrupt(row.path, "table `groups` has malformed numbers for group \(row.integer(0))") }
         let replica = StoredGroup(
             GroupDescriptor(
                 group: GroupID(group), kind: row.text(2), number: Int(row.integer(3)), configuration: .none))
@@ -120,29 +93,25 @@ enum GroupRow {
             replica.promised = LogPosition(term: Term(row.unsigned(10)), index: LogIndex(row.unsigned(11)))
         }
         guard row.unsigned(12) == checksum(replica) else {
-            throw .corrupt(path, "the checksum of group \(group) in table `groups` is wrong")
+            throw .corrupt(row.path, "the checksum of group \(group) in table `groups` is wrong")
         }
         return replica
     }
 
     private static func checksum(_ group: StoredGroup) -> UInt64 {
-        var sum = RowChecksum("groups")
-        sum.mix(UInt64(group.group.rawValue))
-        sum.mix(group.replica)
-        sum.mix(group.descriptor.kind)
-        sum.mix(Int64(group.descriptor.number))
-        sum.mix(group.term.rawValue)
-        sum.mix(group.vote.map { Int64($0.rawValue) })
-        sum.mix(group.commit.rawValue)
-        sum.mix(group.first.rawValue)
-        sum.mix(group.beforeFirst.term.rawValue)
-        sum.mix(group.beforeFirst.checksum)
-        // Rows of version 1 lack this column, and their checksums do not include it.
-        if let promised = group.promised {
-            sum.mix(promised.term.rawValue)
-            sum.mix(promised.index.rawValue)
-        }
-        return sum.value
+        // Rows of version 1 lack the last two columns, so a checksum includes them only if they are set.
+        RowChecksum.of("groups", columns(group).dropLast(group.promised == nil ? 2 : 0))
+    }
+
+    private static func columns(_ group: StoredGroup) -> [SQLValue] {
+        [
+            .unsigned(UInt64(group.group.rawValue)), .optionalInteger(group.replica),
+            .optionalText(group.descriptor.kind), .integer(Int64(group.descriptor.number)),
+            .unsigned(group.term.rawValue), .optionalInteger(group.vote.map { Int64($0.rawValue) }),
+            .unsigned(group.commit.rawValue), .unsigned(group.first.rawValue),
+            .unsigned(group.beforeFirst.term.rawValue), .unsigned(group.beforeFirst.checksum),
+            .unsigned(group.promised?.term.rawValue ?? 0), .unsigned(group.promised?.index.rawValue ?? 0),
+        ]
     }
 }
 
@@ -173,26 +142,18 @@ struct CheckpointRow {
     }
 
     func write(_ replica: Int64, with statement: Statement) throws(JournalError) {
-        statement.bind(1, replica)
-        statement.bind(2, point.index.rawValue)
-        statement.bind(3, point.term.rawValue)
-        statement.bind(4, point.checksum)
-        statement.bindText(5, copying: point.configuration.encoded())
-        statement.bind(6, forgottenOpened)
-        statement.bind(7, keysForgottenThrough.rawValue)
-        statement.bindBlob(8, copying: meta)
-        statement.bind(9, checksum(replica))
-        try statement.run()
+        let columns = columns(replica)
+        try statement.run(columns + [.unsigned(RowChecksum.of("checkpoints", columns))])
     }
 
     /// Reads the current row of `select`, with its replica.
-    static func read(_ row: Statement, path: String) throws(JournalError) -> (replica: Int64, row: CheckpointRow) {
+    static func read(_ row: Statement) throws(JournalError) -> (replica: Int64, row: CheckpointRow) {
         let replica = row.integer(0)
         let configuration: Configuration
         do throws(MalformedBytes) {
             configuration = try Configuration(decoding: row.bytes(4))
         } catch {
-            throw .corrupt(path, "table `checkpoints`, replica \(replica): \(error.reason)")
+            throw .corrupt(row.path, "table `checkpoints`, replica \(replica): \(error.reason)")
         }
         var found = CheckpointRow(initial: configuration)
         found.point.index = LogIndex(row.unsigned(1))
@@ -201,34 +162,29 @@ struct CheckpointRow {
         found.forgottenOpened = row.integer(5)
         found.keysForgottenThrough = LogIndex(row.unsigned(6))
         found.meta = row.bytes(7)
-        guard row.unsigned(8) == found.checksum(replica) else {
-            throw .corrupt(path, "the checksum of replica \(replica) in table `checkpoints` is wrong")
+        guard row.unsigned(8) == RowChecksum.of("checkpoints", found.columns(replica)) else {
+            throw .corrupt(row.path, "the checksum of replica \(replica) in table `checkpoints` is wrong")
         }
         return (replica, found)
     }
 
-    private func checksum(_ replica: Int64) -> UInt64 {
-        var sum = RowChecksum("checkpoints")
-        sum.mix(replica)
-        sum.mix(point.index.rawValue)
-        sum.mix(point.term.rawValue)
-        sum.mix(point.checksum)
-        sum.mix(point.configuration.encoded())
-        sum.mix(forgottenOpened)
-        sum.mix(keysForgottenThrough.rawValue)
-        sum.mix(meta)
-        return sum.value
+    private func columns(_ replica: Int64) -> [SQLValue] {
+        [
+            .integer(replica), .unsigned(point.index.rawValue), .unsigned(point.term.rawValue),
+            .unsigned(point.checksum), .text(point.configuration.encoded()), .integer(forgottenOpened),
+            .unsigned(keysForgottenThrough.rawValue), .blob(meta),
+        ]
     }
 
-    /// The state that the shard starts from.
-    func restored(_ sessions: [SessionRow]) -> RestoredShard {
+    /// The state that the shard starts from, without its sessions and work.
+    var restored: RestoredShard {
         RestoredShard(
-            index: point.index, term: point.term, checksum: point.checksum, sessions: sessions,
+            index: point.index, term: point.term, checksum: point.checksum, sessions: [],
             forgottenOpened: forgottenOpened, keysForgottenThrough: keysForgottenThrough, meta: meta)
     }
 }
 
-/// A row of `peers`: what another node last said about itself.
+/// A row of `peers`: another node's last reported address and start.
 enum PeerRow {
     static let select = "SELECT node, address, start, process_uuid, checksum FROM peers ORDER BY node"
     static let replace = """
@@ -236,33 +192,26 @@ enum PeerRow {
         """
 
     /// Reads the current row of `select`.
-    static func read(_ row: Statement, path: String) throws(JournalError) -> KnownPeer {
+    static func read(_ row: Statement) throws(JournalError) -> KnownPeer {
         guard let node = UInt32(exactly: row.integer(0)), let process = UniqueID(row.text(3)) else {
-            throw .corrupt(path, "table `peers` holds a malformed node or process")
+            throw .corrupt(row.path, "table `peers` has a malformed node or process")
         }
         let peer = KnownPeer(node: NodeID(node), address: row.text(1), start: row.unsigned(2), process: process)
-        guard row.unsigned(4) == checksum(peer) else {
-            throw .corrupt(path, "the checksum of node \(node) in table `peers` is wrong")
+        guard row.unsigned(4) == RowChecksum.of("peers", columns(peer)) else {
+            throw .corrupt(row.path, "the checksum of node \(node) in table `peers` is wrong")
         }
         return peer
     }
 
     static func write(_ peer: KnownPeer, with statement: Statement) throws(JournalError) {
-        statement.bind(1, Int64(peer.node.rawValue))
-        statement.bind(2, peer.address)
-        statement.bind(3, peer.start)
-        statement.bind(4, peer.process.description)
-        statement.bind(5, checksum(peer))
-        try statement.run()
+        try statement.run(columns(peer) + [.unsigned(RowChecksum.of("peers", columns(peer)))])
     }
 
-    private static func checksum(_ peer: KnownPeer) -> UInt64 {
-        var sum = RowChecksum("peers")
-        sum.mix(Int64(peer.node.rawValue))
-        sum.mix(Array(peer.address.utf8))
-        sum.mix(peer.start)
-        sum.mix(Array(peer.process.description.utf8))
-        return sum.value
+    private static func columns(_ peer: KnownPeer) -> [SQLValue] {
+        [
+            .integer(Int64(peer.node.rawValue)), .text(Array(peer.address.utf8)), .unsigned(peer.start),
+            .text(Array(peer.process.description.utf8)),
+        ]
     }
 }
 
@@ -276,7 +225,10 @@ enum StartRow {
         let row = try connection.prepare(
             "SELECT start, process_uuid, started_at, checksum FROM starts ORDER BY start DESC")
         while try row.step() {
-            let (start, process) = try read(row, path: connection.path)
+            let (start, text) = (row.unsigned(0), row.text(1))
+            guard let process = UniqueID(text),
+                row.unsigned(3) == RowChecksum.of("starts", columns(start, text, row.integer(2)))
+            else { throw .corrupt(connection.path, "the checksum of start \(start) in table `starts` is wrong") }
             guard start == count &- UInt64(processes.count) else {
                 throw .corrupt(
                     connection.path,
@@ -287,37 +239,17 @@ enum StartRow {
         return StartHistory(count: count, processes: processes)
     }
 
-    /// Reads the current row, whose columns are in the table's order.
-    private static func read(_ row: Statement, path: String) throws(JournalError) -> (start: UInt64, process: UniqueID)
-    {
-        let (start, text, startedAt) = (row.unsigned(0), row.text(1), row.integer(2))
-        guard let process = UniqueID(text), row.unsigned(3) == checksum(start, text, startedAt) else {
-            throw .corrupt(path, "the checksum of start \(start) in table `starts` is wrong")
-        }
-        return (start, process)
-    }
-
     /// Adds the newest start and deletes the oldest ones beyond the limit.
     static func write(_ starts: StartHistory, at time: Int64, _ connection: Connection) throws(JournalError) {
-        let (process, start) = (starts.process.description, starts.count)
-        let insert = try connection.prepare(
-            "INSERT INTO starts (start, process_uuid, started_at, checksum) VALUES (?1, ?2, ?3, ?4)")
-        insert.bind(1, start)
-        insert.bind(2, process)
-        insert.bind(3, time)
-        insert.bind(4, checksum(start, process, time))
-        try insert.run()
-        let forget = try connection.prepare("DELETE FROM starts WHERE start <= ?1")
-        forget.bind(1, Int64(bitPattern: start) - Int64(StartHistory.processesMax))
-        try forget.run()
+        let columns = columns(starts.count, starts.process.description, time)
+        try connection.prepare("INSERT INTO starts (start, process_uuid, started_at, checksum) VALUES (?1, ?2, ?3, ?4)")
+            .run(columns + [.unsigned(RowChecksum.of("starts", columns))])
+        try connection.prepare("DELETE FROM starts WHERE start <= ?1")
+            .run([.integer(Int64(bitPattern: starts.count) - Int64(StartHistory.processesMax))])
     }
 
-    private static func checksum(_ start: UInt64, _ process: String, _ time: Int64) -> UInt64 {
-        var sum = RowChecksum("starts")
-        sum.mix(start)
-        sum.mix(Array(process.utf8))
-        sum.mix(time)
-        return sum.value
+    private static func columns(_ start: UInt64, _ process: String, _ time: Int64) -> [SQLValue] {
+        [.unsigned(start), .text(Array(process.utf8)), .integer(time)]
     }
 }
 
@@ -331,12 +263,24 @@ struct RowChecksum {
         value = table.withUTF8Buffer { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0) }
     }
 
+    static func of(_ table: StaticString, _ columns: some Sequence<SQLValue>) -> UInt64 {
+        var sum = RowChecksum(table)
+        for column in columns {
+            switch column {
+            case .integer(let number): sum.mix(number)
+            case .text(let bytes), .blob(let bytes): sum.mix(bytes)
+            case .optionalInteger(let number): sum.mix(number)
+            case .optionalText(let text): sum.mix(text)
+            }
+        }
+        return sum.value
+    }
+
     mutating func mix(_ number: UInt64) {
         withUnsafeBytes(of: number.littleEndian) { value = Checksum.xxh64($0, seed: value) }
     }
     mutating func mix(_ number: Int64) { mix(UInt64(bitPattern: number)) }
     mutating func mix(_ bytes: [UInt8]) { value = Checksum.xxh64(bytes, seed: value) }
-    mutating func mix(_ bytes: UnsafeRawBufferPointer) { value = Checksum.xxh64(bytes, seed: value) }
 
     /// NULL and 0 give different checksums.
     mutating func mix(_ number: Int64?) {

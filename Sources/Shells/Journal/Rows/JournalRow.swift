@@ -3,13 +3,12 @@ import HoldfastRaft
 
 /// Reads log entries from the rows of `journal` that `RowInsert` wrote.
 ///
-/// The columns hold the fields of an `EntryRecord` and reproduce its canonical encoding exactly, so the chained
+/// The columns store the fields of an `EntryRecord` and reproduce its canonical encoding exactly, so the chained
 /// checksum can be computed from them. Any other payload is stored as a BLOB in `events`.
 enum JournalRow {
     /// The columns that `Head` and `entry` read, also from files older than format 2.
     static func columns(_ connection: Connection) throws(JournalError) -> String {
-        let hasDetails =
-            try connection.integer("SELECT count(*) FROM pragma_table_info('journal') WHERE name = 'age'") == 1
+        let hasDetails = try connection.hasColumn("age", in: "journal")
         return """
             replica, log_index, term, type, checksum, events, entity, first_revision, request_key, session_client, session_opened,
             request_number, acknowledged_below, fingerprint, reply, recorded_at, \(hasDetails ? "age, version, salt, metadata, actions" : "NULL, NULL, NULL, NULL, NULL")
@@ -22,6 +21,11 @@ enum JournalRow {
     /// A part of the entity's hash, enough to skip nearly all rows of other entities.
     static func entityHash(_ entity: UnsafeRawBufferPointer) -> UInt32 {
         UInt32(truncatingIfNeeded: Checksum.xxh64(entity, seed: 0))
+    }
+
+    /// The hash of the entity in a column of the current row; 0 for an entry without an entity.
+    static func entityHash(_ row: Statement, column: Int32 = 6) -> UInt32 {
+        row.isNull(column) ? 0 : entityHash(row.borrowed(column))
     }
 
     /// The columns that identify a row, each read once, as reading columns from SQLite is slow.
@@ -47,15 +51,11 @@ enum JournalRow {
     /// Reads the entry from the current row of a statement that selects `columns`. Nil if no entry has such columns.
     static func entry(_ row: Statement) -> Entry? {
         guard let type = EntryType(rawValue: UInt8(truncatingIfNeeded: row.integer(3))), row.integer(3) < 256,
-            let payload = payload(row, type)
+            let payload = type != .record || row.isBlob(5) ? row.bytes(5) : record(row).encoded()
         else { return nil }
         return Entry(
             term: Term(row.unsigned(2)), index: LogIndex(row.unsigned(1)), type: type, payload: payload,
             checksum: row.unsigned(4))
-    }
-
-    private static func payload(_ row: Statement, _ type: EntryType) -> [UInt8]? {
-        type != .record || row.isBlob(5) ? row.bytes(5) : record(row).encoded()
     }
 
     /// Computes the chained checksum of the current row from the previous entry's; nil if no entry has such columns.
@@ -97,8 +97,7 @@ enum JournalRow {
         if !row.isNull(16) {
             record.details = BorrowedRecord.Details(
                 age: row.integer(16), version: UInt32(truncatingIfNeeded: row.integer(17)), salt: row.borrowed(18),
-                metadata: row.borrowed(19),
-                actions: row.borrowed(20))
+                metadata: row.borrowed(19), actions: row.borrowed(20))
         }
         return record
     }

@@ -42,7 +42,7 @@ final class LogLookup {
         defer { row.reset() }
         guard row.integer(0) == replica, row.unsigned(1) == index.rawValue else { return nil }
         guard let entry = JournalRow.entry(row) else {
-            throw .corrupt(connection.path, "row \(position) of table `journal` holds no entry")
+            throw .corrupt(connection.path, "row \(position) of table `journal` is not a valid entry")
         }
         return entry
     }
@@ -75,37 +75,31 @@ final class LogLookup {
             }
         }
         let segment = try connection.prepare(
-            Segment.select + " WHERE replica = \(replica) AND first_index < ?1 ORDER BY first_index")
-        segment.bind(1, range.upperBound.rawValue)
+            Segment.select + " WHERE replica = \(replica) AND first_index < ?1 ORDER BY first_index",
+            [.unsigned(range.upperBound.rawValue)])
         while try segment.step() {
             // Most segments do not contain the entity, so their positions need not be decoded.
             guard !PositionCodec.offsets(of: hash, in: segment.borrowed(5)).isEmpty else { continue }
-            try collect(Segment(segment, path: connection.path).run)
+            try collect(Segment(segment).run)
         }
         if let run { try collect(run) }
         return found
     }
 
-    func lastSegment(_ replica: Int64) throws(JournalError) -> Segment? {
-        segmentLast.bind(1, replica)
-        return try one(segmentLast)
-    }
+    func lastSegment(_ replica: Int64) throws(JournalError) -> Segment? { try segment(segmentLast, replica) }
 
-    func firstSegment(_ replica: Int64) throws(JournalError) -> Segment? {
-        segmentFirst.bind(1, replica)
-        return try one(segmentFirst)
-    }
+    func firstSegment(_ replica: Int64) throws(JournalError) -> Segment? { try segment(segmentFirst, replica) }
 
     func segment(_ replica: Int64, containing index: LogIndex) throws(JournalError) -> Segment? {
-        segmentAt.bind(1, replica)
         segmentAt.bind(2, index.rawValue)
-        return try one(segmentAt)
+        return try segment(segmentAt, replica)
     }
 
-    private func one(_ statement: Statement) throws(JournalError) -> Segment? {
+    private func segment(_ statement: Statement, _ replica: Int64) throws(JournalError) -> Segment? {
+        statement.bind(1, replica)
         guard try statement.step() else { return nil }
         defer { statement.reset() }
-        return try Segment(statement, path: connection.path)
+        return try Segment(statement)
     }
 }
 
@@ -119,7 +113,7 @@ struct Segment {
     var positions: [Int64]
     var hashes: [UInt32]
 
-    init(_ row: Statement, path: String) throws(JournalError) {
+    init(_ row: Statement) throws(JournalError) {
         id = row.integer(0)
         replica = row.integer(1)
         first = LogIndex(row.unsigned(2))
@@ -127,7 +121,7 @@ struct Segment {
         guard count > 0, first.rawValue > 0, first.rawValue < 1 << 62, count < 1 << 32,
             let positions = PositionCodec.decode(row.borrowed(4), count: count),
             let hashes = PositionCodec.decodeHashes(row.borrowed(5), count: count)
-        else { throw .corrupt(path, "segment \(id) of replica \(replica) is malformed") }
+        else { throw .corrupt(row.path, "segment \(id) of replica \(replica) is malformed") }
         self.positions = positions
         self.hashes = hashes
     }
@@ -209,12 +203,21 @@ final class PositionIndex: Sendable {
     }
 
     func removeAll() { runs.withLock { $0.removeAll(keepingCapacity: true) } }
-
 }
 
 /// Encodes the two blobs of a row of `segments`: ascending positions as LEB128 differences, and a 32-bit little-endian
 /// hash per entry.
 enum PositionCodec {
+    /// The columns `first_index`, `count`, `positions` and `entities` of a segment.
+    static func columns(_ first: LogIndex, _ positions: some Collection<Int64>, _ hashes: some Collection<UInt32>)
+        -> [SQLValue]
+    {
+        [
+            .unsigned(first.rawValue), .integer(Int64(positions.count)), .blob(encode(positions)),
+            .blob(encode(hashes: hashes)),
+        ]
+    }
+
     static func encode(_ positions: some Collection<Int64>) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(positions.count * 2 + 8)

@@ -7,7 +7,7 @@ final class RowInsert {
     /// The rows that are bound and wait for the others.
     @exclusivity(unchecked) private(set) var boundRows = 0
     private let statement: Statement
-    /// What each parameter holds. Most equal those of the last run, and comparing is cheaper than binding.
+    /// Each parameter's current value. Most equal those of the last run, and comparing is cheaper than binding.
     private let bound: UnsafeMutableBufferPointer<Value>
     /// Copies of the waiting rows' payloads, as SQLite only keeps pointers.
     private let payloads: UnsafeMutableBufferPointer<UnsafeMutableRawBufferPointer>

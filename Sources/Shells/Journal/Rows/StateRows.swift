@@ -10,6 +10,8 @@ import HoldfastShards
 #endif
 
 /// Rows of `entities`, `sessions`, `request_keys` and `work`: a replica's state as of its checkpoint. Each has a checksum.
+///
+/// Entities and request keys are bound without an array of `SQLValue`, as a checkpoint may have one row per command.
 enum StateRows {
     static let replaceEntity = """
         INSERT OR REPLACE INTO entities (replica, entity, revision, state, unapplied, checksum, version)
@@ -18,19 +20,18 @@ enum StateRows {
 
     /// The columns that `entity` reads, also from files older than version 5.
     static func entityColumns(_ connection: Connection) throws(JournalError) -> String {
-        let hasVersions =
-            try connection.integer("SELECT count(*) FROM pragma_table_info('entities') WHERE name = 'version'") == 1
+        let hasVersions = try connection.hasColumn("version", in: "entities")
         return "entity, revision, state, unapplied, checksum, \(hasVersions ? "version" : "NULL")"
     }
 
     /// Writes in the table's order, so that SQLite finds and writes each page once.
     static func write(_ rows: [EntityRow], _ replica: Int64, with statement: Statement) throws(JournalError) {
-        // Sorts ranges of one buffer, as the ids lie all over the heap.
+        // Sorts ranges of one buffer, as the ids are scattered over the heap.
         var ids: [UInt8] = []
-        var order = rows.indices.map { place in
+        var order = rows.indices.map { index in
             let start = ids.count
-            ids += rows[place].entity
-            return (place: place, start: start, count: ids.count - start)
+            ids += rows[index].entity
+            return (index: index, start: start, count: ids.count - start)
         }
         ids.withUnsafeBytes { ids in
             guard let ids = ids.baseAddress else { return }
@@ -39,10 +40,10 @@ enum StateRows {
                 return difference == 0 ? $0.count < $1.count : difference < 0
             }
         }
-        for id in order { try write(rows[id.place], replica, with: statement) }
+        for id in order { try write(rows[id.index], replica, with: statement) }
     }
 
-    static func write(_ row: EntityRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
+    private static func write(_ row: EntityRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
         let state = row.stored()
         statement.bind(1, replica)
         statement.bindText(2, copying: row.entity)
@@ -50,7 +51,7 @@ enum StateRows {
         statement.bindText(4, copying: state.state)
         if let unapplied = state.unapplied { statement.bindText(5, copying: unapplied) } else { statement.bindNull(5) }
         statement.bind(6, checksum(replica, row.entity, state))
-        if let version = state.version { statement.bind(7, Int64(version)) } else { statement.bindNull(7) }
+        statement.bind(7, state.version.map { Int64($0) })
         try statement.run()
     }
 
@@ -84,16 +85,12 @@ enum StateRows {
     static let replaceWork = "INSERT OR REPLACE INTO work (replica, id, item, checksum) VALUES (?1, ?2, ?3, ?4)"
 
     static func write(_ item: WorkItem, _ replica: Int64, with statement: Statement) throws(JournalError) {
-        let json = item.json
-        statement.bind(1, replica)
-        statement.bind(2, item.id)
-        statement.bindText(3, copying: json)
-        statement.bind(4, checksum(replica, work: item.id, json))
-        try statement.run()
+        let columns = columns(replica, work: item.id, item.json)
+        try statement.run(columns + [.unsigned(RowChecksum.of("work", columns))])
     }
 
     /// All rows of a replica.
-    static func work(of replica: Int64, _ checkpoint: CheckpointRow, _ connection: Connection, path: String)
+    static func work(of replica: Int64, _ checkpoint: CheckpointRow, _ connection: Connection)
         throws(JournalError) -> [WorkItem]
     {
         guard let count = ShardCheckpoint.workRows(in: checkpoint.meta), count > 0 else { return [] }
@@ -101,23 +98,21 @@ enum StateRows {
         let row = try connection.prepare("SELECT id, item, checksum FROM work WHERE replica = \(replica) ORDER BY id")
         while try row.step() {
             let (id, json) = (row.unsigned(0), row.bytes(1))
-            guard row.unsigned(2) == checksum(replica, work: id, json), let item = try? WorkItem(json: json) else {
-                throw .corrupt(path, "the checksum of item \(id) of replica \(replica) in table `work` is wrong")
+            guard row.unsigned(2) == RowChecksum.of("work", columns(replica, work: id, json)),
+                let item = try? WorkItem(json: json)
+            else {
+                throw .corrupt(row.path, "the checksum of item \(id) of replica \(replica) in table `work` is wrong")
             }
             items.append(item)
         }
         guard items.count == count else {
-            throw .corrupt(path, "replica \(replica) has \(items.count) of its \(count) rows in table `work`")
+            throw .corrupt(row.path, "replica \(replica) has \(items.count) of its \(count) rows in table `work`")
         }
         return items
     }
 
-    private static func checksum(_ replica: Int64, work id: UInt64, _ json: [UInt8]) -> UInt64 {
-        var sum = RowChecksum("work")
-        sum.mix(replica)
-        sum.mix(id)
-        sum.mix(json)
-        return sum.value
+    private static func columns(_ replica: Int64, work id: UInt64, _ json: [UInt8]) -> [SQLValue] {
+        [.integer(replica), .unsigned(id), .text(json)]
     }
 
     // MARK: Sessions
@@ -129,45 +124,34 @@ enum StateRows {
     static let sessionColumns = "replica, client, opened, acknowledged_below, last_index, replies, checksum"
 
     static func write(_ row: SessionRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
-        let replies = encode(row.replies)
-        statement.bind(1, replica)
-        statement.bind(2, row.client)
-        statement.bind(3, row.opened)
-        statement.bind(4, row.acknowledgedBelow)
-        statement.bind(5, row.lastIndex.rawValue)
-        statement.bindBlob(6, copying: replies)
-        statement.bind(7, checksum(replica, row, replies))
-        try statement.run()
+        let columns = columns(replica, row, encode(row.replies))
+        try statement.run(columns + [.unsigned(RowChecksum.of("sessions", columns))])
     }
 
     /// Reads the current row of a statement that selects `sessionColumns`.
-    static func session(_ row: Statement, path: String) throws(JournalError) -> SessionRow {
+    static func session(_ row: Statement) throws(JournalError) -> SessionRow {
         let replica = row.integer(0)
         let bytes = row.bytes(5)
         var session = SessionRow(
             client: row.unsigned(1), opened: row.integer(2), acknowledgedBelow: row.unsigned(3),
             lastIndex: LogIndex(row.unsigned(4)), replies: [])
-        guard row.unsigned(6) == checksum(replica, session, bytes) else {
+        guard row.unsigned(6) == RowChecksum.of("sessions", columns(replica, session, bytes)) else {
             throw .corrupt(
-                path, "the checksum of session \(hexadecimal(session.client)) of replica \(replica) is wrong")
+                row.path, "the checksum of session \(hexadecimal(session.client)) of replica \(replica) is wrong")
         }
         do throws(MalformedBytes) {
             session.replies = try decode(bytes)
         } catch {
-            throw .corrupt(path, "session \(hexadecimal(session.client)) of replica \(replica): \(error.reason)")
+            throw .corrupt(row.path, "session \(hexadecimal(session.client)) of replica \(replica): \(error.reason)")
         }
         return session
     }
 
-    private static func checksum(_ replica: Int64, _ row: SessionRow, _ replies: [UInt8]) -> UInt64 {
-        var sum = RowChecksum("sessions")
-        sum.mix(replica)
-        sum.mix(row.client)
-        sum.mix(row.opened)
-        sum.mix(row.acknowledgedBelow)
-        sum.mix(row.lastIndex.rawValue)
-        sum.mix(replies)
-        return sum.value
+    private static func columns(_ replica: Int64, _ row: SessionRow, _ replies: [UInt8]) -> [SQLValue] {
+        [
+            .integer(replica), .unsigned(row.client), .integer(row.opened), .unsigned(row.acknowledgedBelow),
+            .unsigned(row.lastIndex.rawValue), .blob(replies),
+        ]
     }
 
     private static let repliesFormat: UInt8 = 1
@@ -232,7 +216,7 @@ enum StateRows {
     }
 
     /// Reads the current row of a statement that selects `keyColumns`.
-    static func key(_ row: Statement, _ replica: Int64, path: String) throws(JournalError) -> KeyRow {
+    static func key(_ row: Statement, _ replica: Int64) throws(JournalError) -> KeyRow {
         let found = KeyRow(
             entity: row.bytes(0), key: row.bytes(1), recordedAt: WallTime(milliseconds: row.integer(2)),
             reply: StoredReply(
@@ -241,7 +225,7 @@ enum StateRows {
                 outcome: CommandResult(json: row.bytes(7), refusalMessage: row.isNull(8) ? nil : row.text(8))))
         guard row.unsigned(9) == checksum(replica, found) else {
             throw .corrupt(
-                path, "the checksum of a request key of replica \(replica), entry \(found.reply.index), is wrong")
+                row.path, "the checksum of a request key of replica \(replica), entry \(found.reply.index), is wrong")
         }
         return found
     }

@@ -6,6 +6,9 @@ import Synchronization
 /// Replays what another thread reads, on one thread per processor. Each thread gets all events of some of the entities.
 final class ParallelReplay {
     private let threads: [ReplayThread]
+    /// The replicas that the threads already know to have erased entities, or entries of an unknown format.
+    private var erased: Set<Int64> = []
+    private var opaque: Set<Int64> = []
 
     init(_ kinds: [KindRuntime]) {
         threads = (0..<min(WorkThread.processorCount, 16)).map { _ in ReplayThread(kinds) }
@@ -16,26 +19,25 @@ final class ParallelReplay {
         threads[Int((Checksum.xxh64(entity, seed: 0) >> 32) % UInt64(threads.count))]
     }
 
-    func add(_ replica: Int64, _ group: StoredGroup, base: LogIndex) {
+    func addReplica(_ replica: Int64, _ group: StoredGroup, base: LogIndex) {
         let (descriptor, first) = (group.descriptor, group.first)
-        for thread in threads { thread.submit { $0.add(replica, descriptor, first: first, base: base) } }
+        for thread in threads { thread.submit { $0.addReplica(replica, descriptor, first: first, base: base) } }
     }
 
-    /// Passes on a row of `journal` up to its replica's base. `entity` and `events` point into SQLite's memory.
-    func take(
+    /// Passes on a committed row of `journal`. `entity` and `events` point into SQLite's memory.
+    func add(
         _ replica: Int64, _ index: LogIndex, from firstRevision: UInt64, version: UInt32,
         entity: UnsafeRawBufferPointer, events: UnsafeRawBufferPointer
     ) {
-        thread(of: entity).take(
-            replica, index, from: firstRevision, version: version, isOpaque: false, entity: entity, events: events)
+        let thread = thread(of: entity)
+        thread.commands.append(replica, index, from: firstRevision, version: version, entity: entity, events: events)
+        if thread.commands.isFull { thread.flush() }
     }
 
-    /// Passes on an entry of an unknown format, which may belong to any entity.
-    func takeOpaque(_ replica: Int64, _ index: LogIndex) {
-        let empty = UnsafeRawBufferPointer(start: nil, count: 0)
-        for thread in threads {
-            thread.take(replica, index, from: 0, version: 1, isOpaque: true, entity: empty, events: empty)
-        }
+    /// Reports an entry of an unknown format up to the replica's base, which may belong to any entity.
+    func noteOpaque(_ replica: Int64) {
+        guard opaque.insert(replica).inserted else { return }
+        for thread in threads { thread.submit { $0.noteOpaque(replica) } }
     }
 
     /// Passes on the forms that have served a replica, before its entity rows.
@@ -43,10 +45,16 @@ final class ParallelReplay {
         for thread in threads { thread.submit { $0.note(forms, of: replica) } }
     }
 
-    /// Passes on an entry of an erased entity.
-    func noteErased(_ replica: Int64) { for thread in threads { thread.noteErased(replica) } }
+    /// Reports an entry of an erased entity. It affects only the commands after it.
+    func noteErased(_ replica: Int64) {
+        guard erased.insert(replica).inserted else { return }
+        for thread in threads {
+            thread.flush()
+            thread.submit { $0.noteErased(replica) }
+        }
+    }
 
-    func take(_ row: EntityRow, of replica: Int64) { row.entity.withUnsafeBytes(thread).take(row, of: replica) }
+    func compare(_ row: EntityRow, of replica: Int64) { row.entity.withUnsafeBytes(thread).compare(row, of: replica) }
 
     /// Called after the last of a replica's entity rows.
     func endRows(of replica: Int64) { for thread in threads { thread.endRows(of: replica) } }
@@ -65,9 +73,8 @@ final class ParallelReplay {
 private final class ReplayThread {
     private let replay: Shared
     private let thread = WorkThread(name: "verify-states")
-    private var commands = CommandBatch()
+    var commands = CommandBatch()
     private var rows: [EntityRow] = []
-    private var erased: Set<Int64> = []
 
     /// How many batches may wait: a few megabytes.
     private static let queueMax = 8
@@ -82,23 +89,7 @@ private final class ReplayThread {
 
     deinit { thread.stop() }
 
-    func take(
-        _ replica: Int64, _ index: LogIndex, from firstRevision: UInt64, version: UInt32, isOpaque: Bool,
-        entity: UnsafeRawBufferPointer,
-        events: UnsafeRawBufferPointer
-    ) {
-        commands.append(
-            replica, index, from: firstRevision, version: version, isOpaque: isOpaque, entity: entity, events: events)
-        if commands.isFull { flush() }
-    }
-
-    func noteErased(_ replica: Int64) {
-        guard erased.insert(replica).inserted else { return }
-        flush()
-        submit { $0.noteErased(replica) }
-    }
-
-    func take(_ row: EntityRow, of replica: Int64) {
+    func compare(_ row: EntityRow, of replica: Int64) {
         rows.append(row)
         if rows.count == Self.rowsMax { flushRows(of: replica) }
     }
@@ -114,7 +105,7 @@ private final class ReplayThread {
         return replay.replay.withLock { $0.result }
     }
 
-    private func flush() {
+    func flush() {
         guard !commands.commands.isEmpty else { return }
         let batch = commands
         commands = CommandBatch()
@@ -143,8 +134,6 @@ struct CommandBatch: Sendable {
         var firstRevision: UInt64
         /// The version of the kind's code that decided.
         var version: UInt32
-        /// Whether the entry has an unknown format, so that its events are unknown too.
-        var isOpaque: Bool
         /// Ranges of `bytes`.
         var entity: Range<Int>
         /// A JSON array.
@@ -163,9 +152,8 @@ struct CommandBatch: Sendable {
     }
 
     mutating func append(
-        _ replica: Int64, _ index: LogIndex, from firstRevision: UInt64, version: UInt32, isOpaque: Bool,
-        entity: UnsafeRawBufferPointer,
-        events: UnsafeRawBufferPointer
+        _ replica: Int64, _ index: LogIndex, from firstRevision: UInt64, version: UInt32,
+        entity: UnsafeRawBufferPointer, events: UnsafeRawBufferPointer
     ) {
         let start = bytes.count
         let (middle, end) = (start + entity.count, start + entity.count + events.count)
@@ -173,8 +161,7 @@ struct CommandBatch: Sendable {
         bytes += events
         commands.append(
             Command(
-                replica: replica, index: index, firstRevision: firstRevision, version: version, isOpaque: isOpaque,
-                entity: start..<middle,
+                replica: replica, index: index, firstRevision: firstRevision, version: version, entity: start..<middle,
                 events: middle..<end))
     }
 }

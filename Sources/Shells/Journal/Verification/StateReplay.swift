@@ -71,13 +71,13 @@ final class StateReplay {
         }
 
         /// The entity if it is known, and otherwise the key to store it under.
-        func find(_ entity: UnsafeRawBufferPointer) -> (place: UInt64, known: ReplayedEntity?) {
-            var place = Checksum.xxh64(entity, seed: 0)
-            while let known = entities[place] {
-                if known.isOf(entity) { return (place, known) }
-                place &+= 1
+        func find(_ entity: UnsafeRawBufferPointer) -> (key: UInt64, known: ReplayedEntity?) {
+            var key = Checksum.xxh64(entity, seed: 0)
+            while let known = entities[key] {
+                if known.isOf(entity) { return (key, known) }
+                key &+= 1
             }
-            return (place, nil)
+            return (key, nil)
         }
     }
 
@@ -121,11 +121,13 @@ final class StateReplay {
     init(_ kinds: [KindRuntime]) { self.kinds = Dictionary(kinds.map { ($0.name, Kind($0)) }) { $1 } }
 
     /// Adds a replica of a shard whose states belong to the position `base`.
-    func add(_ replica: Int64, _ descriptor: GroupDescriptor, first: LogIndex, base: LogIndex) {
+    func addReplica(_ replica: Int64, _ descriptor: GroupDescriptor, first: LogIndex, base: LogIndex) {
         shards[replica] = ShardReplay(descriptor, kinds[descriptor.kind], first: first, base: base)
     }
 
     func noteErased(_ replica: Int64) { shards[replica]?.hasErasures = true }
+
+    func noteOpaque(_ replica: Int64) { shards[replica]?.isOpaque = true }
 
     func note(_ forms: ShardForms, of replica: Int64) {
         guard let shard = shards[replica], let kind = shard.kind, let newest = forms.newest else { return }
@@ -143,24 +145,15 @@ final class StateReplay {
         commands.bytes.withUnsafeBytes { bytes in
             for command in commands.commands {
                 guard let shard = shards[command.replica] else { continue }
-                guard !command.isOpaque else {
-                    if command.index <= shard.base { shard.isOpaque = true }
-                    continue
-                }
                 let entity = UnsafeRawBufferPointer(rebasing: bytes[command.entity])
-                // The states do not include this command, but whether its events are readable is checked all the same.
-                guard command.index <= shard.base else {
-                    if let kind = shard.kind {
-                        kind.review.newest = max(kind.review.newest, command.version)
-                        noteUnreadable(
-                            EventRun([UInt8](bytes[command.events]), of: command.version), of: [UInt8](entity),
-                            from: command.firstRevision, kind)
-                    }
-                    continue
+                let run = EventRun([UInt8](bytes[command.events]), of: command.version)
+                if command.index <= shard.base {
+                    apply(run, from: command.firstRevision, of: entity, to: shard, at: command.index)
+                } else if let kind = shard.kind {
+                    // The states do not include this command, but its events must be readable too.
+                    kind.review.newest = max(kind.review.newest, command.version)
+                    noteUnreadable(run, of: [UInt8](entity), from: command.firstRevision, kind)
                 }
-                apply(
-                    EventRun([UInt8](bytes[command.events]), of: command.version), from: command.firstRevision,
-                    of: entity, to: shard, at: command.index)
             }
         }
     }
@@ -169,7 +162,7 @@ final class StateReplay {
         _ run: EventRun, from first: UInt64, of entity: UnsafeRawBufferPointer, to shard: ShardReplay,
         at index: LogIndex
     ) {
-        let (place, known) = shard.find(entity)
+        let (key, known) = shard.find(entity)
         if let known {
             if first == known.revision &+ 1 { return apply(run, to: known, in: shard) }
             note(
@@ -181,7 +174,7 @@ final class StateReplay {
         let replayed = ReplayedEntity([UInt8](entity), from: first, of: shard.kind)
         apply(run, to: replayed, in: shard)
         // An entity that rejected all commands has no row.
-        if replayed.revision > 0 { shard.entities[place] = replayed }
+        if replayed.revision > 0 { shard.entities[key] = replayed }
     }
 
     private func apply(_ run: EventRun, to replayed: ReplayedEntity, in shard: ShardReplay) {
@@ -231,10 +224,12 @@ final class StateReplay {
         stored.version = stored.version.map(shard.forms.version)
         let revision = stored.revision &+ UInt64(stored.unappliedCount)
         if let kind = shard.kind { kind.review.entities += 1 }
+        func countIfStranded() {
+            guard let kind = shard.kind, shard.first > LogIndex(1), !isOwn else { return }
+            if kind.runtime.upgraded(stored) == nil { kind.review.stranded += 1 }
+        }
         guard let replayed else {
-            if let kind = shard.kind, shard.first > LogIndex(1), !isOwn, kind.runtime.upgraded(stored) == nil {
-                kind.review.stranded += 1
-            }
+            countIfStranded()
             if shard.first == LogIndex(1), !shard.isOpaque, !shard.hasErasures {
                 note(
                     "\(shard.name): \(text(row.entity)) has a state of revision \(revision), and no events up to entry \(shard.base)"
@@ -251,12 +246,7 @@ final class StateReplay {
             return
         }
         guard let kind = shard.kind, !stored.isQuarantined else { return }
-        guard let state = replayed.state else {
-            if !isOwn, shard.first > LogIndex(1), kind.runtime.upgraded(stored) == nil {
-                kind.review.stranded += 1
-            }
-            return
-        }
+        guard let state = replayed.state else { return countIfStranded() }
         let isSame = state.isSame(as: stored.state, of: kind.runtime)
         if isSame { found.replayed += 1 }
         if isOwn, isSame { return }
@@ -373,8 +363,8 @@ public struct KindReview: Hashable, Sendable {
         sum.misled += other.misled
         sum.misledExample = misledExample ?? other.misledExample
         for event in other.unreadable {
-            if let place = sum.unreadable.firstIndex(where: { $0.name == event.name }) {
-                sum.unreadable[place].count += event.count
+            if let index = sum.unreadable.firstIndex(where: { $0.name == event.name }) {
+                sum.unreadable[index].count += event.count
             } else {
                 sum.unreadable.append(event)
             }
@@ -383,8 +373,8 @@ public struct KindReview: Hashable, Sendable {
     }
 
     mutating func note(unreadable name: String, of entity: String, at revision: UInt64, _ reason: String) {
-        if let place = unreadable.firstIndex(where: { $0.name == name }) {
-            unreadable[place].count += 1
+        if let index = unreadable.firstIndex(where: { $0.name == name }) {
+            unreadable[index].count += 1
         } else if unreadable.count < 100 {
             unreadable.append(UnreadableEvent(name: name, count: 1, entity: entity, revision: revision, reason: reason))
         }

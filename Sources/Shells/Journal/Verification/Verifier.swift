@@ -94,8 +94,8 @@ final class Verifier {
     /// The position in one replica's checksum chain.
     private final class Chain {
         let name: String
-        /// False for the directory, which has no entities.
-        let isReplayed: Bool
+        /// False for the directory.
+        let hasEntities: Bool
         let first: LogIndex
         let base: LogPoint
         let commit: LogIndex
@@ -107,12 +107,15 @@ final class Verifier {
 
         init(_ group: StoredGroup, base: LogPoint) {
             name = group.name
-            isReplayed = !group.descriptor.kind.isEmpty
+            hasEntities = !group.descriptor.kind.isEmpty
             first = group.first
             last = group.beforeFirst
             commit = group.commit
             self.base = base
         }
+
+        /// Whether the entry is a shard's, and both kept and committed.
+        func isReplayed(_ index: LogIndex) -> Bool { hasEntities && index >= first && index <= max(base.index, commit) }
     }
 
     private var chains: [Int64: Chain] = [:]
@@ -173,30 +176,24 @@ final class Verifier {
         }
         let row = try reader.connection.prepare(PeerRow.select)
         while try row.step() {
-            do throws(JournalError) { _ = try PeerRow.read(row, path: reader.path) } catch { found.note(error) }
+            do throws(JournalError) { _ = try PeerRow.read(row) } catch { found.note(error) }
         }
     }
 
     private func readGroups() throws(JournalError) {
         let row = reader.statements.groups
         while try row.step() {
-            let group: StoredGroup
             do throws(JournalError) {
-                group = try GroupRow.read(row, path: reader.path)
-            } catch {
-                found.note(error)
-                continue
-            }
-            guard let replica = group.replica else { continue }
-            found.groups += 1
-            do throws(JournalError) {
+                let group = try GroupRow.read(row)
+                guard let replica = group.replica else { continue }
+                found.groups += 1
                 let checkpoint = try reader.checkpointRow(replica)
                 let base = LogPoint(checkpoint.point)
                 order.append(replica)
                 let chain = Chain(group, base: base)
                 if replay != nil { chain.forms = ShardForms(meta: checkpoint.meta) }
                 chains[replica] = chain
-                if chain.isReplayed { replay?.add(replica, group, base: base.index) }
+                if chain.hasEntities { replay?.addReplica(replica, group, base: base.index) }
             } catch {
                 found.note(error)
             }
@@ -228,10 +225,8 @@ final class Verifier {
             }
             guard let chain = checks.chain, head.index >= chain.first else { continue }
             follow(row, head, chain, position)
-            if head.type == .record, chain.isReplayed, head.index <= max(chain.base.index, chain.commit),
-                let replay
-            {
-                passEvents(row, head.replica, head.index, to: replay, part)
+            if head.type == .record, chain.isReplayed(head.index), let replay {
+                passEvents(row, head.replica, head.index, chain, to: replay, part)
             }
         }
         try segments.end { found.note($0) }
@@ -241,17 +236,19 @@ final class Verifier {
 
     /// Passes a command's events to the replay.
     private func passEvents(
-        _ row: Statement, _ replica: Int64, _ index: LogIndex, to replay: ParallelReplay, _ part: Part
+        _ row: Statement, _ replica: Int64, _ index: LogIndex, _ chain: Chain, to replay: ParallelReplay, _ part: Part
     ) {
         // Their numbers in `JournalRow.columns`.
         let (events, entity, first, version, metadata): (Int32, Int32, Int32, Int32, Int32) = (5, 6, 7, 17, 19)
-        let isErased = row.isBlob(events) && BlankRecord(row.bytes(events)) != nil
-        if isErased { return replay.noteErased(replica) }
-        if row.isBlob(events) { return replay.takeOpaque(replica, index) }
+        if row.isBlob(events) {
+            if BlankRecord(row.bytes(events)) != nil { return replay.noteErased(replica) }
+            if index <= chain.base.index { replay.noteOpaque(replica) }
+            return
+        }
         let name = row.borrowed(entity)
-        if name.isEmpty, !row.isNull(metadata) { chains[replica]?.forms.follow(metadata: row.bytes(metadata)) }
+        if name.isEmpty, !row.isNull(metadata) { chain.forms.follow(metadata: row.bytes(metadata)) }
         guard !name.isEmpty, part.has(name) else { return }
-        replay.take(
+        replay.add(
             replica, index, from: row.unsigned(first),
             version: row.isNull(version) ? 1 : UInt32(truncatingIfNeeded: row.integer(version)), entity: name,
             events: row.borrowed(events))
@@ -265,17 +262,15 @@ final class Verifier {
         )
         while try row.step() {
             let (replica, index) = (row.integer(0), LogIndex(row.unsigned(1)))
-            guard let chain = chains[replica], chain.isReplayed, index >= chain.first,
-                index <= max(chain.base.index, chain.commit)
-            else { continue }
-            passEvents(row, replica, index, to: replay, part)
+            guard let chain = chains[replica], chain.isReplayed(index) else { continue }
+            passEvents(row, replica, index, chain, to: replay, part)
         }
         for replica in order {
             _ = try count(StateRows.entityColumns(reader.connection), "entities", replica) { row throws(JournalError) in
                 // `checkState` has already reported unreadable rows.
                 guard part.has(row.borrowed(0)), let entity = try? StateRows.entity(row, replica, path: reader.path)
                 else { return }
-                replay.take(entity, of: replica)
+                replay.compare(entity, of: replica)
             }
             replay.endRows(of: replica)
         }
@@ -288,7 +283,7 @@ final class Verifier {
         func note(_ problem: String) { found.note("row \(position), entry \(head.index) of \(chain.name): \(problem)") }
         let previous = chain.last
         guard let checksum = JournalRow.checksum(row, head, after: previous.checksum, &scratch) else {
-            note("its columns hold no entry")
+            note("its columns are not a valid entry")
             chain.isBroken = true
             return
         }
@@ -328,15 +323,15 @@ final class Verifier {
             found.entities += try count(StateRows.entityColumns(reader.connection), "entities", replica) {
                 row throws(JournalError) in
                 let entity = try StateRows.entity(row, replica, path: reader.path)
-                if let replay, part.has(row.borrowed(0)) { replay.take(entity, of: replica) }
+                if let replay, part.has(row.borrowed(0)) { replay.compare(entity, of: replica) }
             }
             replay?.endRows(of: replica)
             do throws(JournalError) { try reader.checkWork(of: replica) } catch { found.note(error) }
             found.sessions += try count(StateRows.sessionColumns, "sessions", replica) { row throws(JournalError) in
-                _ = try StateRows.session(row, path: reader.path)
+                _ = try StateRows.session(row)
             }
             found.keys += try count(StateRows.keyColumns, "request_keys", replica) { row throws(JournalError) in
-                _ = try StateRows.key(row, replica, path: reader.path)
+                _ = try StateRows.key(row, replica)
             }
         }
     }
@@ -348,17 +343,13 @@ final class Verifier {
         let row = try reader.connection.prepare("SELECT \(columns) FROM \(table) WHERE replica = \(replica)")
         while try row.step() {
             count += 1
-            do throws(JournalError) {
-                try check(row)
-            } catch {
-                found.note(error)
-            }
+            do throws(JournalError) { try check(row) } catch { found.note(error) }
         }
         return count
     }
 }
 
-/// Checks that `segments` lists every row of the journal once, in its place in the replica's log and with its entity's
+/// Checks that `segments` lists every row of the journal once, at its index in the replica's log and with its entity's
 /// hash.
 ///
 /// Reads the segments in the same order as the rows, so it needs no look-ups.
@@ -375,13 +366,11 @@ private struct SegmentWalk {
         init(_ replica: Int64) { self.replica = replica }
     }
 
-    private let path: String
     private let next: Statement
     private let replicas: Statement
     private var cursors: [Int64: Cursor] = [:]
 
     init(_ connection: Connection) throws(JournalError) {
-        path = connection.path
         next = try connection.prepare(
             Segment.select + " WHERE replica = ?1 AND first_index > ?2 ORDER BY first_index LIMIT 1")
         replicas = try connection.prepare("SELECT DISTINCT replica FROM segments ORDER BY replica")
@@ -404,10 +393,10 @@ private struct SegmentWalk {
         guard let segment = cursor.segment, segment.positions[cursor.offset] <= position else {
             return "replica \(cursor.replica): rows and segments differ: none lists row \(position)"
         }
-        let (listed, place) = (segment.positions[cursor.offset], segment.first + cursor.offset)
-        let hash = row.isNull(6) ? 0 : JournalRow.entityHash(row.borrowed(6))
-        guard listed == position, index == place, hash == segment.hashes[cursor.offset] else {
-            return "segment \(segment.id): row \(listed) is not entry \(place) of replica \(cursor.replica)"
+        let (listed, expected) = (segment.positions[cursor.offset], segment.first + cursor.offset)
+        let hash = JournalRow.entityHash(row)
+        guard listed == position, index == expected, hash == segment.hashes[cursor.offset] else {
+            return "segment \(segment.id): row \(listed) is not entry \(expected) of replica \(cursor.replica)"
         }
         return nil
     }
@@ -448,7 +437,7 @@ private struct SegmentWalk {
         guard try next.step() else { return }
         defer { next.reset() }
         do throws(JournalError) {
-            cursor.segment = try Segment(next, path: path)
+            cursor.segment = try Segment(next)
         } catch {
             note(error.message)
             cursor.isBroken = true
