@@ -19,9 +19,9 @@ import Testing
         for count in 0...bytes.count {
             let whole = Array(bytes[..<count])
             #expect(CRC32C.checksum(whole) == slow(whole))
-            for cut in 0...count {
-                let first = CRC32C.checksum(Array(whole[..<cut]))
-                let both = Array(whole[cut...]).withUnsafeBytes { CRC32C.extend(first, with: $0) }
+            for split in 0...count {
+                let first = CRC32C.checksum(Array(whole[..<split]))
+                let both = Array(whole[split...]).withUnsafeBytes { CRC32C.extend(first, with: $0) }
                 #expect(both == slow(whole))
             }
         }

@@ -13,8 +13,8 @@ import Testing
             let client = network.client(to: node.address)
             try await client.until { client.welcome != nil }
             #expect(client.welcome?.identity == node.transport.identity)
-            client.say([1])
-            client.say([2])
+            client.sendAndFlush([1])
+            client.sendAndFlush([2])
             try await node.until { node.events == [.client, .clientFrame([1]), .clientFrame([2])] }
             let id = try #require(node.clients.first)
             #expect(node.send([3], toClient: id) && node.send([4], toClient: id))
@@ -54,7 +54,7 @@ import Testing
             try await client.until { client.welcome != nil }
             node.onFrame = { node.disconnect(node.clients[0]) }
             #expect(client.connection.send([1]))
-            client.say([2])
+            client.sendAndFlush([2])
             try await node.until { node.events.last == .clientFrame([2]) }
             #expect(node.events == [.client, .client, .clientFrame([1]), .clientGone, .clientFrame([2])])
         }
@@ -94,7 +94,7 @@ import Testing
             try await second.until { second.end != nil }
             #expect(second.end?.rejection?.code == .overloaded)
             #expect(second.welcome == nil)
-            first.say([1])
+            first.sendAndFlush([1])
             try await node.until { node.events.last == .clientFrame([1]) }
             #expect(network.log.warnings.count == 2)
         }
@@ -107,10 +107,10 @@ import Testing
             let old = network.client(to: node.address)
             try await old.until { old.welcome != nil }
             node.transport.pauseClients()
-            old.say([1])
+            old.sendAndFlush([1])
             let new = network.client(to: node.address)
             try await new.until { new.welcome != nil }
-            new.say([2])
+            new.sendAndFlush([2])
             // A frame between nodes takes longer than the clients' time-out.
             let two = try await network.node(2)
             two.setPeers([node.peer])
@@ -155,7 +155,7 @@ import Testing
         }
     }
 
-    @Test("A client's own queue is bounded as well, and it hears when to go on")
+    @Test("A client's own queue is bounded as well, and it is notified when to resume")
     func slowNode() async throws {
         try await Network.run { network in
             var settings = Network.settings
@@ -222,7 +222,7 @@ import Testing
             }
             try await node.until { node.events.count == 5 }
             #expect(node.transport.statistics.violations == 2)
-            good.say([4])
+            good.sendAndFlush([4])
             try await node.until { node.events.last == .clientFrame([4]) }
         }
     }
@@ -244,7 +244,7 @@ import Testing
         }
     }
 
-    @Test("Who says nothing is let go when the time for the handshake is up")
+    @Test("A silent client is disconnected when the time for the handshake is up")
     func silent() async throws {
         try await Network.run { network in
             var settings = Network.settings
@@ -277,7 +277,7 @@ import Testing
         }
     }
 
-    @Test("Nobody there, somebody else there, and somebody silent there are told apart")
+    @Test("Nobody there, somebody else there, and somebody silent there give different errors")
     func wrongNumbers() async throws {
         try await Network.run { network in
             let gone = try await network.node(1)
@@ -308,7 +308,7 @@ import Testing
             let node = try await network.node(1)
             let client = network.client(to: NetworkAddress(host: "localhost", port: node.address.port))
             try await client.until { client.welcome != nil }
-            client.say([1])
+            client.sendAndFlush([1])
             try await node.until { node.events == [.client, .clientFrame([1])] }
         }
     }

@@ -182,7 +182,7 @@ import Testing
     @Test("Who means another node is refused")
     func otherNode() { #expect(refusal(.peerMain, expected: NodeID(6)) { _ in } == .otherNode) }
 
-    @Test("Who says that it is this very node is refused")
+    @Test("A peer that claims to be this node is refused")
     func sameNode() { #expect(refusal(.peerMain) { $0.node = own.node } == .otherFile) }
 
     @Test("A node that has not joined yet is no peer to anyone")

@@ -13,7 +13,7 @@ import Testing
         let hello = HandshakeMessage.hello(Hello(role: .client, identity: .client()))
         var input = stream([hello.encoded(), [1, 2], [3]])
         while let byte = input.readSlice(length: 1) { try channel.writeInbound(byte) }
-        #expect(owner.told == ["admit client", "accepted client", "frame [1, 2]", "frame [3]"])
+        #expect(owner.events == ["admit client", "accepted client", "frame [1, 2]", "frame [3]"])
         #expect(
             try sent(channel) == [
                 .welcome(Welcome(version: WireVersion.supported.upperBound, identity: owner.identity))
@@ -24,17 +24,17 @@ import Testing
     func handshakeTimeout() throws {
         let (slow, slowOwner, _) = try accepted()
         var start = stream([HandshakeMessage.hello(Hello(role: .client, identity: .client())).encoded()])
-        try slow.writeInbound(cut(&start, 20))
+        try slow.writeInbound(slice(&start, 20))
         slow.embeddedEventLoop.advanceTime(by: .milliseconds(4_999))
         #expect(slow.isActive)
         slow.embeddedEventLoop.advanceTime(by: .milliseconds(1))
         #expect(!slow.isActive)
-        #expect(slowOwner.told == ["closed timed-out"])
+        #expect(slowOwner.events == ["closed timed-out"])
 
         let (quick, quickOwner, _) = try open()
         quick.embeddedEventLoop.advanceTime(by: .hours(1))
         #expect(quick.isActive)
-        #expect(quickOwner.told == ["admit client", "accepted client"])
+        #expect(quickOwner.events == ["admit client", "accepted client"])
     }
 
     @Test("A refused hello gets the rejection, and the connection ends")
@@ -44,7 +44,7 @@ import Testing
         try channel.writeInbound(
             stream([HandshakeMessage.hello(Hello(role: .client, identity: .client())).encoded(), [1]]))
         #expect(try sent(channel) == [.rejection(Rejection(.notMember, "unknown"))])
-        #expect(owner.told == ["admit client", "closed rejected"])
+        #expect(owner.events == ["admit client", "closed rejected"])
         #expect(!channel.isActive)
     }
 
@@ -58,25 +58,25 @@ import Testing
         let (strange, stranger, _) = try accepted()
         try strange.writeInbound(ByteBuffer(bytes: bytes))
         #expect(!strange.isActive)
-        #expect(stranger.told == ["closed protocol-violation"])
+        #expect(stranger.events == ["closed protocol-violation"])
 
         let (channel, owner, _) = try open()
-        owner.told = []
+        owner.events = []
         var input = stream([[1]])
         input.writeBytes(bytes)
         input.writeImmutableBuffer(stream([[2]]))
         try channel.writeInbound(input)
         #expect(!channel.isActive)
-        #expect(owner.told == ["frame [1]", "closed protocol-violation"])
+        #expect(owner.events == ["frame [1]", "closed protocol-violation"])
     }
 
     @Test("A handshake has room for what later versions append, but may not be larger than its limit")
     func handshakeLimit() throws {
         let hello = HandshakeMessage.hello(Hello(role: .client, identity: .client())).encoded()
-        for (size, told) in [(4_096, ["admit client", "accepted client"]), (4_097, ["closed protocol-violation"])] {
+        for (size, events) in [(4_096, ["admit client", "accepted client"]), (4_097, ["closed protocol-violation"])] {
             let (channel, owner, _) = try accepted()
             try channel.writeInbound(stream([hello + [UInt8](repeating: 0, count: size - hello.count)]))
-            #expect(owner.told == told)
+            #expect(owner.events == events)
         }
     }
 
@@ -98,7 +98,7 @@ import Testing
     func slowReader() throws {
         let (channel, owner, connection) = try open(queueBytesMax: 1_000)
         _ = try channel.readOutbound(as: ByteBuffer.self)
-        owner.told = []
+        owner.events = []
         channel.isWritable = false
         let frame = [UInt8](repeating: 1, count: 492)
         #expect(connection.send(frame) && connection.send(frame))
@@ -106,13 +106,13 @@ import Testing
         connection.flush()
         #expect(connection.bytesWaiting == 1_000)
         #expect(try channel.readOutbound(as: ByteBuffer.self) == nil)
-        #expect(owner.told == [])
+        #expect(owner.events == [])
 
         channel.isWritable = true
         channel.pipeline.fireChannelWritabilityChanged()
         #expect(connection.bytesWaiting == 0)
         #expect(try channel.readOutbound(as: ByteBuffer.self) == stream([frame, frame]))
-        #expect(owner.told == ["drained"])
+        #expect(owner.events == ["drained"])
         #expect(connection.send([1]))
     }
 
@@ -145,7 +145,7 @@ import Testing
     @Test("A frame that has begun and makes no end between two sweeps ends the connection")
     func stuckFrame() throws {
         let (channel, owner, connection) = try open()
-        owner.told = []
+        owner.events = []
         let limit = Span.seconds(30)
         connection.sweep(limit)
         connection.sweep(limit)
@@ -153,23 +153,23 @@ import Testing
 
         // Between two frames at one check, and within other frames at the next two: the connection makes progress.
         var input = stream([[1, 2, 3], [4, 5, 6]])
-        try channel.writeInbound(cut(&input, 9))
+        try channel.writeInbound(slice(&input, 9))
         connection.sweep(limit)
-        try channel.writeInbound(cut(&input, 9))
+        try channel.writeInbound(slice(&input, 9))
         connection.sweep(limit)
         #expect(channel.isActive)
 
-        try channel.writeInbound(cut(&input, 2))
+        try channel.writeInbound(slice(&input, 2))
         connection.sweep(limit)
         #expect(!channel.isActive)
-        #expect(owner.told == ["frame [1, 2, 3]", "closed timed-out"])
+        #expect(owner.events == ["frame [1, 2, 3]", "closed timed-out"])
     }
 
-    @Test("A frame that cannot come to its end because nothing is read is not held against the sender")
+    @Test("A frame that cannot come to its end because nothing is read does not time out")
     func pausedFrame() throws {
         let (channel, _, connection) = try open()
         var input = stream([[1, 2, 3]])
-        try channel.writeInbound(cut(&input, 9))
+        try channel.writeInbound(slice(&input, 9))
         connection.sweep(.seconds(30))
         connection.pauseReading(for: .owner)
         for _ in 0..<5 { connection.sweep(.seconds(30)) }
@@ -189,17 +189,17 @@ import Testing
         #expect(!connection.send([1]))
         try channel.writeInbound(
             stream([HandshakeMessage.welcome(Welcome(version: 2, identity: owner.identity)).encoded(), [5]]))
-        #expect(owner.told == ["opened", "frame [5]"])
+        #expect(owner.events == ["opened", "frame [5]"])
         #expect(connection.send([1]))
     }
 
-    @Test("An owner that closes everything in the middle of a read hears no more of it")
+    @Test("An owner that closes everything in the middle of a read receives no more of it")
     func closedInside() throws {
         let (channel, owner, connection) = try open()
-        owner.told = []
+        owner.events = []
         owner.onFrame = { connection.close() }
         try channel.writeInbound(stream([[1], [2]]))
-        #expect(owner.told == ["frame [1]", "closed closed"])
+        #expect(owner.events == ["frame [1]", "closed closed"])
         #expect(!connection.send([1]))
     }
 
@@ -239,29 +239,29 @@ import Testing
 }
 
 /// Takes the next `count` bytes of `buffer`.
-private func cut(_ buffer: inout ByteBuffer, _ count: Int) -> ByteBuffer {
+private func slice(_ buffer: inout ByteBuffer, _ count: Int) -> ByteBuffer {
     buffer.readSlice(length: count) ?? ByteBuffer()
 }
 
 /// Records a connection's calls.
 private final class Owner: ConnectionOwner {
-    var told: [String] = []
+    var events: [String] = []
     var admission = Admission.welcome
     var onFrame: (() -> Void)?
 
     let identity = HandshakeMessageTests.identity
 
     func admit(_ hello: Hello, on connection: Connection) -> Admission {
-        told.append("admit \(hello.role)")
+        events.append("admit \(hello.role)")
         return admission
     }
-    func accepted(_ hello: Hello, on connection: Connection) { told.append("accepted \(hello.role)") }
-    func opened(_ connection: Connection, _ welcome: Welcome) { told.append("opened") }
+    func accepted(_ hello: Hello, on connection: Connection) { events.append("accepted \(hello.role)") }
+    func opened(_ connection: Connection, _ welcome: Welcome) { events.append("opened") }
     func received(_ frame: [UInt8], on connection: Connection) {
-        told.append("frame \(frame)")
+        events.append("frame \(frame)")
         onFrame?()
     }
     func readCompleted(on connection: Connection) {}
-    func drained(_ connection: Connection) { told.append("drained") }
-    func closed(_ connection: Connection, _ error: TransportError) { told.append("closed \(error.code)") }
+    func drained(_ connection: Connection) { events.append("drained") }
+    func closed(_ connection: Connection, _ error: TransportError) { events.append("closed \(error.code)") }
 }

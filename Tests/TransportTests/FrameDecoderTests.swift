@@ -10,14 +10,14 @@ import Testing
         #expect(stream([Array("123456789".utf8)]).hexDump(format: .compact) == "09000000839206e3313233343536373839")
     }
 
-    @Test("Frames come out as they went in, however the stream is cut in two")
+    @Test("Frames come out as they went in, however the stream is split in two")
     func everyCut() throws {
         let payloads: [[UInt8]] = [[1], Array(0..<40), [9, 9, 9], [UInt8](repeating: 7, count: 300)]
         let whole = stream(payloads)
-        for cut in 0...whole.readableBytes {
+        for split in 0...whole.readableBytes {
             var decoder = FrameDecoder(limit: 300)
             var rest = whole
-            var first = rest.readSlice(length: cut) ?? ByteBuffer()
+            var first = rest.readSlice(length: split) ?? ByteBuffer()
             let frames = try drain(&decoder, &first) + drain(&decoder, &rest)
             #expect(frames == payloads)
             #expect(!decoder.isMidFrame)
@@ -80,7 +80,7 @@ import Testing
         #expect(throws: FrameError.empty) { _ = try drain(&decoder, &zeros) }
     }
 
-    @Test("Garbage of any kind and cut is refused or waits for more; it never traps")
+    @Test("Garbage of any kind, however split, is refused or waits for more; it never traps")
     func garbage() {
         var generator = RandomGenerator(seed: 7)
         for _ in 0..<2_000 {

@@ -34,7 +34,7 @@ import Testing
         #expect(try HandshakeMessage(message.encoded()) == message)
     }
 
-    @Test("A message cut off at any byte is refused", arguments: messages)
+    @Test("A message truncated at any byte is refused", arguments: messages)
     func truncated(message: HandshakeMessage) {
         let bytes = message.encoded()
         for count in bytes.indices {
@@ -88,7 +88,7 @@ import Testing
         #expect(hex(.rejection(Rejection(.version, "no"))) == "484f4c4446415354" + "03" + "0100" + "0200" + "6e6f")
     }
 
-    @Test("A rejection's message is cut to its limit between characters")
+    @Test("A rejection's message is truncated to its limit between characters")
     func longRejection() throws {
         let long = Rejection(.notReady, String(repeating: "é", count: 600) + String(repeating: "👩‍👩‍👧‍👦", count: 60))
         guard case .rejection(let read) = try HandshakeMessage(HandshakeMessage.rejection(long).encoded()) else {

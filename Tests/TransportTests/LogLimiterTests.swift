@@ -6,15 +6,15 @@ import Testing
 @Suite struct LogLimiterTests {
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
-    @Test func `one source has a few lines a second, and what was left out is told once`() {
+    @Test func `one source has a few lines a second, and what was left out is reported once`() {
         var log = LogLimiter()
         let admitted = (0..<800).count { _ in log.admits("10.0.0.1", at: at(1_000)) }
         #expect(admitted == LogLimiter.linesOfSourceMax)
         let other = log.admits("10.0.0.2", at: at(1_100))
-        let told = [1_900, 2_000, 2_000].map { log.takeOmitted(at: at($0)) }
+        let reported = [1_900, 2_000, 2_000].map { log.takeOmitted(at: at($0)) }
         let later = log.admits("10.0.0.1", at: at(2_001))
         #expect(other && later)
-        #expect(told == [0, 800 - admitted, 0])
+        #expect(reported == [0, 800 - admitted, 0])
     }
 
     @Test func `many sources share one bound`() {

@@ -285,7 +285,7 @@ final class TestClient: Observed {
         connection.connect()
     }
 
-    func say(_ bytes: [UInt8]) {
+    func sendAndFlush(_ bytes: [UInt8]) {
         #expect(connection.send(bytes))
         connection.flush()
     }

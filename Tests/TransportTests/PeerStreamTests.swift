@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    @Test("Nothing leaves before the flush, and the delegate hears of the end of a turn after its frames")
+    @Test("Nothing leaves before the flush, and the delegate is notified of the end of a turn after its frames")
     func turns() async throws {
         try await Network.run { network in
             let (one, two) = try await pair(network)
@@ -54,7 +54,7 @@ import Testing
         }
     }
 
-    @Test("A stream whose receiver does not read refuses frames at its bound, and says when to go on")
+    @Test("A stream whose receiver does not read refuses frames at its bound, and signals when to resume")
     func backPressure() async throws {
         try await Network.run { network in
             var settings = Network.settings
@@ -129,7 +129,7 @@ import Testing
         }
     }
 
-    @Test("A new connection of the same process takes the place of the old one, which is not a loss")
+    @Test("A new connection of the same process replaces the old one, which is not a loss")
     func replaced() async throws {
         try await Network.run { network in
             let one = try await network.node(1)
@@ -144,7 +144,7 @@ import Testing
         }
     }
 
-    @Test("A newer start takes the place of an older one, whose loss is reported first; an older one is refused")
+    @Test("A newer start replaces an older one, whose loss is reported first; an older one is refused")
     func starts() async throws {
         try await Network.run { network in
             let one = try await network.node(1)
@@ -165,7 +165,7 @@ import Testing
         }
     }
 
-    @Test("What the old process of a node still says is not heard once its new one was reached")
+    @Test("What the old process of a node still sends is not delivered once its new one was reached")
     func oldWords() async throws {
         try await Network.run { network in
             let one = try await network.node(1)
@@ -215,7 +215,7 @@ import Testing
 
     /// Otherwise the node would apply the rejection to its own folder, and a healthy node would stop.
     @Test(
-        "A process that answers and is not believed is left alone, and says nothing of this side",
+        "A process that answers and is not trusted is disconnected, without a rejection of this side",
         arguments: [true, false])
     func unbelieved(isKnownToTransport: Bool) async throws {
         try await Network.run { network in
@@ -260,7 +260,7 @@ import Testing
         }
     }
 
-    @Test("A node that is no longer named is let go, in both directions; the rest stays")
+    @Test("A node that is no longer named is disconnected, in both directions; the rest stays")
     func unnamed() async throws {
         try await Network.run { network in
             let (one, two) = try await pair(network)
@@ -304,7 +304,7 @@ import Testing
         }
     }
 
-    @Test("A delegate that closes the transport while it gets a frame hears nothing more")
+    @Test("A delegate that closes the transport while it gets a frame receives nothing more")
     func closedInside() async throws {
         try await Network.run { network in
             let (one, two) = try await pair(network)

@@ -56,7 +56,7 @@ import Testing
         }
     #endif
 
-    @Test func `a host without an address is told`() {
+    @Test func `a host without an address is reported`() {
         #expect(throws: TransportError.unknownHost(NetworkAddress(host: "no-such-host.invalid", port: 0))) {
             try PortReservation(NetworkAddress(host: "no-such-host.invalid", port: 0))
         }

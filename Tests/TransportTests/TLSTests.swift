@@ -34,7 +34,7 @@ import Testing
 
             let client = network.client(to: first.address, settings: certified(try stage.make("client", .client)))
             try await client.until { client.welcome != nil }
-            client.say([5])
+            client.sendAndFlush([5])
             try await first.until { first.events.contains(.clientFrame([5])) }
             #expect(first.send([6], toClient: first.clients[0]))
             first.flush()
@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test func `a certificate says whose it is, and one that is cut short says nothing`() throws {
+    @Test func `a certificate gives its subject, and a truncated one gives none`() throws {
         for name in ["alice", "Zoë of “accounts”", "a=b,c"] {
             #expect(try stage.make("x", .client, of: name).certificate.name == name)
         }
@@ -52,11 +52,11 @@ import Testing
         for count in 0..<der.count {
             #expect(CertificateSubject.commonName(of: Array(der.prefix(count))) == nil, "\(count) bytes")
         }
-        // Every possible byte at every place, which includes all lengths.
-        for place in 0..<min(der.count, 400) {
+        // Every possible byte at every offset, which includes all lengths.
+        for offset in 0..<min(der.count, 400) {
             var other = der
             for byte: UInt8 in [0, 0x7F, 0x80, 0x81, 0x84, 0xFF] {
-                other[place] = byte
+                other[offset] = byte
                 _ = CertificateSubject.commonName(of: other)
             }
         }
@@ -69,27 +69,29 @@ import Testing
         var time = CertificateStage.Time.now
         var isOther = false
         /// What the client gets, and what the node logs.
-        var told: String
+        var message: String
         var logged: String
     }
 
     @Test(arguments: [
-        Case(testDescription: "expired", name: "a", time: .past, told: "has expired", logged: "it expired on 20"),
+        Case(testDescription: "expired", name: "a", time: .past, message: "has expired", logged: "it expired on 20"),
         Case(
-            testDescription: "not valid yet", name: "b", time: .future, told: "not valid yet",
+            testDescription: "not valid yet", name: "b", time: .future, message: "not valid yet",
             logged: "it is valid from 20"),
         Case(
-            testDescription: "of another CA", name: "c", isOther: true, told: "not of the CA",
+            testDescription: "of another CA", name: "c", isOther: true, message: "not of the CA",
             logged: "it is not of the CA in"),
     ])
-    func `a client whose certificate will not do is refused, and both sides say why`(_ example: Case) async throws {
+    func `a client whose certificate is unacceptable is refused, and both sides report why`(_ example: Case)
+        async throws
+    {
         try await Network.run { network in
             let node = try await network.node(1, settings: certified(try stage.make("node")))
             let security = try stage.make(example.name, example.use, at: example.time, ofOther: example.isOther)
             let client = network.client(to: node.address, settings: certified(security))
             try await client.until { client.end != nil }
             #expect(client.welcome == nil && client.end?.code == .untrusted)
-            #expect(client.end?.message.contains(example.told) ?? false, "\(client.end as Any)")
+            #expect(client.end?.message.contains(example.message) ?? false, "\(client.end as Any)")
             try await network.eventually { !network.log.warnings.isEmpty }
             #expect(network.log.warnings.contains { $0.contains(example.logged) }, "\(network.log.warnings)")
             try await serves(node, network)
@@ -97,16 +99,18 @@ import Testing
     }
 
     @Test(arguments: [
-        Case(testDescription: "expired", name: "a", time: .past, told: "it expired on 20", logged: "has expired"),
+        Case(testDescription: "expired", name: "a", time: .past, message: "it expired on 20", logged: "has expired"),
         Case(
-            testDescription: "of another CA", name: "b", isOther: true, told: "it is not of the CA in",
+            testDescription: "of another CA", name: "b", isOther: true, message: "it is not of the CA in",
             logged: "not of the CA"),
         Case(
             testDescription: "of another host", name: "c", use: .node(hosts: ["db1.example.org", "10.1.2.3"]),
-            told: "names db1.example.org, 10.1.2.3, and not 127.0.0.1", logged: "name the host that was dialed"),
-        Case(testDescription: "a client's", name: "d", told: "not for this use", logged: "not for this use"),
+            message: "names db1.example.org, 10.1.2.3, and not 127.0.0.1", logged: "name the host that was dialed"),
+        Case(testDescription: "a client's", name: "d", message: "not for this use", logged: "not for this use"),
     ])
-    func `a node whose certificate will not do is not believed, and both sides say why`(_ example: Case) async throws {
+    func `a node whose certificate is unacceptable is not trusted, and both sides report why`(_ example: Case)
+        async throws
+    {
         try await Network.run { network in
             let use: CertificateAuthority.Use =
                 example.time == .now && !example.isOther ? example.use : .node(hosts: ["127.0.0.1"])
@@ -115,7 +119,7 @@ import Testing
             let client = network.client(to: node.address, settings: certified(try stage.make("client", .client)))
             try await client.until { client.end != nil }
             #expect(client.end?.code == .untrusted)
-            #expect(client.end?.message.contains(example.told) ?? false, "\(client.end as Any)")
+            #expect(client.end?.message.contains(example.message) ?? false, "\(client.end as Any)")
             try await network.eventually { node.transport.statistics.rejections > 0 }
             #expect(network.log.warnings.contains { $0.contains(example.logged) }, "\(network.log.warnings)")
         }
@@ -131,7 +135,7 @@ import Testing
         }
     }
 
-    @Test func `one side with TLS and one without are told so`() async throws {
+    @Test func `one side with TLS and one without both report the mismatch`() async throws {
         try await Network.run { network in
             let secured = try await network.node(1, settings: certified(try stage.make("node")))
             let plain = network.client(to: secured.address)
@@ -211,7 +215,7 @@ import Testing
             let after = network.client(to: node.address, settings: certified(try stage.security("client")))
             try await after.until { after.end != nil }
             #expect(after.end?.message.contains("names 10.1.2.3, and not") ?? false)
-            before.say([1])
+            before.sendAndFlush([1])
             try await node.until { node.events.contains(.clientFrame([1])) }
         }
     }
@@ -232,7 +236,7 @@ import Testing
 
             let day: Int64 = 86_400
             for node in [first, second] { node.transport.sweep(at: TLSSession.now + 9 * day) }
-            client.say([1])
+            client.sendAndFlush([1])
             try await first.until { first.events.contains(.clientFrame([1])) }
             #expect(isUp() == 1 && network.log.warnings == [])
 
@@ -259,7 +263,7 @@ import Testing
             try stage.write(own + other, to: "ca.pem")
             #expect(try security.reload())
             node.transport.sweep(at: TLSSession.now)
-            client.say([1])
+            client.sendAndFlush([1])
             try await node.until { node.events.contains(.clientFrame([1])) }
 
             try stage.write(other, to: "ca.pem")
@@ -277,9 +281,9 @@ import Testing
         _ = try stage.make("client", .client)
         for (files, word) in [
             ([stage.file("none"), certificate, key], "none cannot be read"),
-            ([stage.file("bad.pem"), certificate, key], "bad.pem holds no certificate"),
-            ([ca, stage.file("bad.pem"), key], "bad.pem holds no certificate"),
-            ([ca, certificate, stage.file("bad.pem")], "bad.pem holds no private key"),
+            ([stage.file("bad.pem"), certificate, key], "bad.pem contains no certificate"),
+            ([ca, stage.file("bad.pem"), key], "bad.pem contains no certificate"),
+            ([ca, certificate, stage.file("bad.pem")], "bad.pem contains no private key"),
             ([ca, certificate, stage.file("client.key")], "does not belong to the certificate"),
         ] {
             #expect {
@@ -291,7 +295,7 @@ import Testing
         try stage.write("nonsense", to: "node.pem")
         #expect(throws: TransportError.self) { try security.reload() }
         #expect(security.certificate.hosts == ["localhost", "127.0.0.1"])
-        #expect(try !security.reload(), "the same nonsense is not told again")
+        #expect(try !security.reload(), "the same nonsense is not reported again")
     }
 
     @Test func `names are compared as RFC 9525 has it`() {

@@ -36,13 +36,13 @@ import Testing
     @Test("The loss of a process is reported once, however many of its streams break")
     func once() {
         var liveness = PeerLiveness()
-        var told = [liveness.lost()]
+        var reported = [liveness.lost()]
         _ = liveness.connected(StartHistory(count: 4, process: process))
         _ = liveness.connected(StartHistory(count: 4, process: process))
-        told += [liveness.lost(), liveness.lost()]
+        reported += [liveness.lost(), liveness.lost()]
         _ = liveness.connected(StartHistory(count: 4, process: process))
-        told.append(liveness.lost())
-        #expect(told == [false, true, false, true])
+        reported.append(liveness.lost())
+        #expect(reported == [false, true, false, true])
     }
 
     @Test("A newer start is another process; the loss of the one before is reported if it was not")

@@ -4,8 +4,8 @@ import NIOCore
 
 /// The connections that clients and other nodes dial.
 extension Transport: ConnectionOwner {
-    /// Connections beyond `TransportSettings.connectionsMax` that may still do the handshake: clients are told that
-    /// there are too many, and nodes are always accepted.
+    /// Connections beyond `TransportSettings.connectionsMax` that may still do the handshake: clients get a
+    /// rejection, and nodes are always accepted.
     private static let sparesMax = 256
 
     /// Adds the handler to a new connection; throws, which closes it, if there is not even room for a rejection.
@@ -23,7 +23,7 @@ extension Transport: ConnectionOwner {
 
     func admit(_ hello: Hello, on connection: Connection) -> Admission {
         guard let delegate else { return .reject(Rejection(.notReady, "this node is stopping")) }
-        if let refusal = identity.refusal(of: hello) { return .reject(refusal) }
+        if let rejection = identity.refusal(of: hello) { return .reject(rejection) }
         switch hello.role {
         case .client, .joiner:
             if clientsConnected >= settings.connectionsMax {
@@ -31,7 +31,7 @@ extension Transport: ConnectionOwner {
                     Rejection(.overloaded, "this node has \(clientsConnected) connections; try another node"))
             }
         case .peerMain, .peerBulk:
-            if let refusal = certificateRejection(of: hello, on: connection) { return .reject(refusal) }
+            if let rejection = certificateRejection(of: hello, on: connection) { return .reject(rejection) }
             // In another lineage, the same number may belong to another node.
             if hello.identity.lineage == identity.lineage, let node = hello.identity.node, let streams = peers[node],
                 streams.liveness.isStale(hello.identity.starts)
@@ -137,7 +137,7 @@ extension Transport: ConnectionOwner {
 
     /// Whether another line about this address may be logged, whatever the port.
     private func mayLog(of address: String) -> Bool {
-        let now = Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds))
+        let now = now
         logOmitted(at: now)
         let host = address.lastIndex(of: ":").map { String(address[..<$0]) } ?? address
         return logLimiter.admits(host, at: now)
@@ -190,7 +190,7 @@ extension Transport: ConnectionOwner {
     }
 }
 
-/// Limits log lines about unknown connections, so that these cannot fill a disk or hide other lines.
+/// Limits log lines about accepted connections, so that strangers cannot fill a disk or hide other lines.
 struct LogLimiter {
     /// Lines for each source, and for all, in one second.
     static let linesOfSourceMax = 5

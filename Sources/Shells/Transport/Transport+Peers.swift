@@ -107,10 +107,7 @@ extension Transport {
 
     func opened(_ dialer: Dialer) {
         guard let streams = peers[dialer.node], let connection = dialer.connection else { return }
-        if dialer.isBulk {
-            notify(.writable(dialer.node, isBulk: true))
-            return
-        }
+        if dialer.isBulk { return notify(.writable(dialer.node, isBulk: true)) }
         noteProcess(streams, connection.starts)
         logger.info("connected to a node", metadata: ["peer.id": "\(dialer.node)"])
         deliverNotices()
@@ -127,8 +124,7 @@ extension Transport {
         if !dialer.isBulk && streams.liveness.lost() { notify(.lost(dialer.node)) }
     }
 
-    /// - Parameter isNew: whether the previous attempt did not fail in the same way, so that a missing peer is logged
-    ///   once.
+    /// - Parameter isNew: false if the previous attempt failed in the same way, so that a missing peer is logged once.
     func failed(_ dialer: Dialer, _ error: TransportError, isNew: Bool) {
         count(error)
         counters.values.dialsFailed += 1
@@ -197,7 +193,7 @@ struct PeerLiveness: Hashable, Sendable {
 
     /// A main stream broke.
     ///
-    /// - Returns: whether that is news.
+    /// - Returns: whether the loss has not been reported yet.
     mutating func lost() -> Bool {
         defer { isUp = false }
         return isUp

@@ -4,8 +4,8 @@ public import NIOCore
 
 /// A node's network: streams to and from every other node, and connections of clients, all on one event loop.
 ///
-/// Created and used on that loop only. It calls its delegate from the loop, never from within a call of the delegate's
-/// owner: such events are delivered later in the same turn.
+/// Created and used on that loop only. It calls its delegate from the loop, never during a call into the
+/// transport: events that such a call causes are delivered later in the same turn.
 ///
 /// A node sends to another only on streams that it dialed: one for the messages of all groups, and one, dialed when
 /// first used, for bulk data. Clients' connections are used in both directions. `docs/reference/wire-protocol.md` has
@@ -34,7 +34,7 @@ public final class Transport {
     private var generator: RandomGenerator
     private var sweeper: Scheduled<Void>?
 
-    /// - Parameter delegate: held until `close()`.
+    /// - Parameter delegate: retained until `close()`.
     public init(
         loop: any EventLoop, identity: Identity, settings: TransportSettings, delegate: any TransportDelegate,
         logger: Logger
@@ -51,7 +51,6 @@ public final class Transport {
     /// Clients with an open connection.
     public internal(set) var clientsConnected = 0
 
-    /// What has passed and what has been refused since the start.
     public var statistics: TransportStatistics {
         var values = counters.values
         values.acceptsPaused = accepting.pauses
@@ -81,7 +80,7 @@ public final class Transport {
                 transport.listeners += channels
             }
             guard let port = channels[0].localAddress?.port else {
-                throw TransportError.cannotListen(address, "the system does not say which port it gave")
+                throw TransportError.cannotListen(address, "the system does not report the bound port")
             }
             return port
         }
@@ -123,7 +122,7 @@ public final class Transport {
     ///
     /// - Parameter bytes: 1 byte to `TransportSettings.frameBytesMax`.
     /// - Returns: false if the frame was dropped: the stream is not up, or its queue is full. Then `peerConnected` or
-    ///   `peerWritable` says when to go on. The first bulk frame for a peer only makes the transport dial the bulk
+    ///   `peerWritable` signals when to resume. The first bulk frame for a peer only makes the transport dial the bulk
     ///   stream.
     /// - Complexity: one copy of the bytes; no system call.
     public func send(_ bytes: [UInt8], to node: NodeID, bulk: Bool = false) -> Bool {
@@ -167,8 +166,8 @@ public final class Transport {
         dirty.removeAll(keepingCapacity: true)
     }
 
-    /// The other side may decide how long a frame gets. One that is too long is dropped like a lost message, and the
-    /// process goes on.
+    /// A frame's size may depend on input from outside, so an oversized one is dropped like a lost message instead of
+    /// trapping.
     private func isSendable(_ bytes: [UInt8]) -> Bool {
         if (1...settings.frameBytesMax).contains(bytes.count) { return true }
         logger.error("a frame is not sent: its size is out of bounds", metadata: ["bytes": "\(bytes.count)"])
@@ -234,6 +233,8 @@ public final class Transport {
         return ConnectionID(rawValue: lastConnection)
     }
 
+    var now: Instant { Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
+
     func nextPause(_ backoff: inout Backoff) -> Span { backoff.next(using: &generator) }
 
     /// Closes connections with a frame that has been unfinished for too long, and those whose certificate is no longer
@@ -249,7 +250,7 @@ public final class Transport {
         sweeper = loop.assumeIsolated().scheduleTask(in: .nanoseconds(settings.frameTimeout.nanoseconds)) { [self] in
             guard !isClosed else { return }
             sweep(at: TLSSession.now)
-            logOmitted(at: Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)))
+            logOmitted(at: now)
             sweepLater()
         }
     }

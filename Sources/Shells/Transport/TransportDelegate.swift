@@ -27,7 +27,7 @@ public protocol TransportDelegate: AnyObject {
     /// After `send` returned false: the stream's queue is half empty again, or the bulk stream is up.
     func peerWritable(_ node: NodeID, isBulk: Bool)
 
-    /// A client or a joining node has been admitted; `hello.role` says which.
+    /// A client or a joining node has been admitted; see `hello.role`.
     func clientConnected(_ client: ConnectionID, hello: Hello)
 
     /// A frame's payload from a client or a joining node.

@@ -10,20 +10,20 @@ public struct TransportSettings: Sendable {
     public var mainQueueBytesMax = 64 << 20
     /// Bytes that wait for one peer on the bulk stream; past it `send` is refused until `peerWritable`.
     public var bulkQueueBytesMax = 16 << 20
-    /// Bytes that wait for one client before nothing more is read from it.
+    /// Above this many queued bytes, reading from the client pauses.
     public var clientQueueBytesHigh = 1 << 20
-    /// Bytes that wait for one client before its connection is closed: it does not read its answers.
+    /// Above this many queued bytes, the client is disconnected.
     public var clientQueueBytesMax = 32 << 20
     /// Connections accepted at the same time, those in the middle of their handshake included.
     public var connectionsMax = 10_000
     /// From the accepted or established connection to the end of its handshake.
     public var handshakeTimeout = Span.seconds(5)
     public var connectTimeout = Span.seconds(2)
-    /// A frame must be complete within one to two of these.
+    /// The interval between sweeps. A frame that is incomplete at two sweeps in a row ends its connection.
     public var frameTimeout = Span.seconds(30)
     /// The first and the longest pause between two attempts to reach a peer.
     public var backoff = Backoff.Limits(first: .milliseconds(50), longest: .seconds(2))
-    /// Every connection, of nodes and of clients, is under TLS with it; nil: none is.
+    /// TLS for all connections, of nodes and of clients; nil for plain text.
     public var security: TransportSecurity?
     /// Seeds the jitter.
     public var seed: UInt64

@@ -54,12 +54,12 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Whether it stands for every address of a machine: it can be listened on, but not dialed.
     public var isWildcard: Bool {
-        // As the resolver reads it: `0` is 0.0.0.0.
+        // The resolver reads `0` as 0.0.0.0.
         let parts = host.split(separator: ".", omittingEmptySubsequences: false)
         if parts.count <= 4, parts.allSatisfy({ !$0.isEmpty && $0.allSatisfy { $0 == "0" } }) { return true }
         var bytes = [UInt8](repeating: 0, count: 16)
         guard inet_pton(AF_INET6, host, &bytes) == 1 else { return false }
-        // IPv4's may be written as IPv6 has it: ::ffff:0.0.0.0.
+        // Including the IPv4-mapped form, ::ffff:0.0.0.0.
         return bytes.allSatisfy { $0 == 0 } || bytes == [UInt8](repeating: 0, count: 10) + [0xFF, 0xFF, 0, 0, 0, 0]
     }
 

@@ -28,7 +28,7 @@ package enum Sockets {
     }
 
     /// Milliseconds that written bytes may stay unacknowledged before the connection is closed (Linux). Otherwise a
-    /// stream would go on waiting after a network cut has ended, as TCP's pauses grow.
+    /// stream would go on waiting after a partition has healed, as TCP's retransmission delays grow.
     private static let unacknowledgedMilliseconds: SocketOptionValue = 10_000
 
     /// Dials `address`, and adds `connection` to the pipeline once the channel is open: a host with several addresses
@@ -44,7 +44,7 @@ package enum Sockets {
                 .init(level: .tcp, name: .init(rawValue: CInt(TCP_USER_TIMEOUT))) as ChannelOptions.Types.SocketOption,
                 value: unacknowledgedMilliseconds)
         #endif
-        // A numeric address needs no resolver, whose thread is another one.
+        // A numeric address skips the resolver and its thread.
         let numeric = try? SocketAddress(ipAddress: address.host, port: address.port)
         let channel =
             numeric.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: address.host, port: address.port)
@@ -75,13 +75,13 @@ package enum Sockets {
         on address: NetworkAddress, _ group: any EventLoopGroup, gate: @escaping @Sendable () -> AcceptGate,
         accept: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) -> EventLoopFuture<[any Channel]> {
-        let places = address.listenAddresses
-        return places.dropFirst().reduce(bind(places[0], group, gate, accept).map { [$0] }) { listeners, place in
+        let addresses = address.listenAddresses
+        return addresses.dropFirst().reduce(bind(addresses[0], group, gate, accept).map { [$0] }) { listeners, next in
             listeners.flatMap { listeners in
                 // If any port was requested, use the one that the first address got.
-                let place = NetworkAddress(host: place.host, port: listeners[0].localAddress?.port ?? place.port)
-                return bind(place, group, gate, accept).map { listeners + [$0] }.flatMapErrorThrowing { error in
-                    // A machine without IPv6 has one localhost.
+                let next = NetworkAddress(host: next.host, port: listeners[0].localAddress?.port ?? next.port)
+                return bind(next, group, gate, accept).map { listeners + [$0] }.flatMapErrorThrowing { error in
+                    // Without IPv6, localhost has only one address.
                     if (error as? TransportError)?.code == .addressUnavailable { return listeners }
                     for listener in listeners { listener.close(promise: nil) }
                     throw error
@@ -122,7 +122,6 @@ package enum Sockets {
         error is SocketAddressError || error is SocketAddressError.UnknownHost
     }
 
-    /// What a failed dial means.
     static func dialError(_ address: NetworkAddress, _ error: any Error) -> TransportError {
         if let error = error as? TransportError { return error }
         if let error = error as? NIOConnectionError {
@@ -146,7 +145,7 @@ package enum Sockets {
 /// A socket that is bound but does not listen: on Linux another one may be bound beside it (SO_REUSEADDR) and listen,
 /// and no outgoing connection gets its port. On other systems the port is only looked up, and may be taken meanwhile.
 public struct PortReservation: Sendable {
-    /// The port, a real one where 0 was asked for.
+    /// The bound port; never 0.
     public let port: Int
     private let files: [CInt]
 
@@ -174,16 +173,16 @@ public struct PortReservation: Sendable {
         var port = address.port
         var files: [CInt] = []
         do {
-            for (position, place) in address.listenAddresses.enumerated() {
-                let place = try SocketAddress.makeAddressResolvingHost(place.host, port: port)
+            for (position, local) in address.listenAddresses.enumerated() {
+                let resolved = try SocketAddress.makeAddressResolvingHost(local.host, port: port)
                 do {
-                    let file = try check(socket(place.protocol.rawValue, stream, 0), "socket")
+                    let file = try check(socket(resolved.protocol.rawValue, stream, 0), "socket")
                     files.append(file)
-                    port = try bindReusable(file, to: place)
+                    port = try bindReusable(file, to: resolved)
                 } catch let error as IOError
                     where position > 0 && [EADDRNOTAVAIL, EAFNOSUPPORT].contains(error.errnoCode)
                 {
-                    // A machine without IPv6 has one localhost.
+                    // Without IPv6, localhost has only one address.
                 }
             }
             return (port, files)
@@ -208,17 +207,16 @@ public struct PortReservation: Sendable {
         private static let stream = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
     #endif
 
-    private static func bindReusable(_ file: CInt, to place: SocketAddress) throws -> Int {
+    private static func bindReusable(_ file: CInt, to address: SocketAddress) throws -> Int {
         var isReused: CInt = 1
         try check(
             setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &isReused, socklen_t(MemoryLayout<CInt>.size)), "setsockopt")
-        try check(place.withSockAddr { bind(file, $0, socklen_t($1)) }, "bind")
+        try check(address.withSockAddr { bind(file, $0, socklen_t($1)) }, "bind")
         return try localAddress(of: file).port ?? 0
     }
-
 }
 
-/// The addresses at which others reach this machine, for a node that listens on all of them without being told one.
+/// The addresses at which others reach this machine, for a node that listens on all of them and advertises none.
 public enum OwnHost {
     /// Best first: the source address for packets to a seed, then that of the default route, then those of the other
     /// interfaces.
@@ -230,15 +228,15 @@ public enum OwnHost {
     ///   - seeds: names among them are ignored.
     public static func addresses(listeningOn listen: NetworkAddress, seeds: [NetworkAddress]) -> [String] {
         let isIPv6 = listen.host.contains(":")
-        let places = seeds.compactMap { try? SocketAddress(ipAddress: $0.host, port: max(1, $0.port)) }
-        var found = places.compactMap(source)
+        let targets = seeds.compactMap { try? SocketAddress(ipAddress: $0.host, port: max(1, $0.port)) }
+        var found = targets.compactMap(source)
         // Networks reserved for documentation (RFC 5737, RFC 3849), so the default route is used.
         found += ["192.0.2.1", "2001:db8::1"].compactMap { try? SocketAddress(ipAddress: $0, port: 9) }.compactMap(
             source)
         found += ((try? System.enumerateDevices()) ?? []).compactMap(\.address)
         var hosts: [String] = []
-        for place in found {
-            guard let host = place.ipAddress, isIPv6 || place.protocol == .inet, isReachable(host),
+        for address in found {
+            guard let host = address.ipAddress, isIPv6 || address.protocol == .inet, isReachable(host),
                 !hosts.contains(host)
             else { continue }
             hosts.append(host)

@@ -111,12 +111,11 @@ package final class AcceptGate: ChannelInboundHandler {
     }
 }
 
-/// Whether connections can be accepted. May be used on any thread.
+/// Whether a listener can accept connections. May be used on any thread.
 public final class AcceptWatch: Sendable {
     private let count = Atomic(0)
     private let isShortNow = Atomic(false)
 
-    /// One for each listener.
     public init() {}
 
     /// Why the process should get no requests during a shortage.

@@ -12,13 +12,13 @@ public final class ClientConnection {
 
     /// The handshake succeeded; frames may be sent.
     public var onOpen: ((Welcome) -> Void)?
-    /// A frame's payload, the receiver's alone.
+    /// A frame's payload.
     public var onFrame: (([UInt8]) -> Void)?
     /// All frames that could be read in this turn have been delivered.
     public var onReadCycleEnd: (() -> Void)?
     /// After `send` returned false: the queue is half empty again.
     public var onWritable: (() -> Void)?
-    /// The end, exactly once, also if the connection was never opened. `.closed` if this side closed it.
+    /// Called exactly once, even if the connection was never opened. `.closed` if this side closed it.
     public var onClose: ((TransportError) -> Void)?
 
     private let settings: TransportSettings
@@ -51,7 +51,7 @@ public final class ClientConnection {
     /// or `.protocolViolation` if the other side is not a node.
     public func connect() {
         loop.preconditionInEventLoop()
-        precondition(connection == nil && !hasEnded, "a connection lives once")
+        precondition(connection == nil && !hasEnded, "a connection is dialed twice")
         let connection = Connection(
             id: ConnectionID(rawValue: 0), machine: .dialing(hello), queueBytesMax: settings.clientQueueBytesMax,
             owner: self, handshakeTimeout: settings.handshakeTimeout, counters: Counters())
@@ -64,7 +64,7 @@ public final class ClientConnection {
     ///
     /// - Parameter bytes: 1 byte to `TransportSettings.clientFrameBytesMax`.
     /// - Returns: false if the frame was dropped: not open, the queue is full
-    ///   (`TransportSettings.clientQueueBytesMax`), or no such size.
+    ///   (`TransportSettings.clientQueueBytesMax`), or its size is out of bounds.
     public func send(_ bytes: [UInt8]) -> Bool {
         loop.assertInEventLoop()
         guard (1...settings.clientFrameBytesMax).contains(bytes.count) else { return false }
@@ -129,8 +129,5 @@ extension ClientConnection: DialingOwner {
         loop.assumeIsolated().execute { [self] in onWritable?() }
     }
 
-    func closed(_ connection: Connection, _ error: TransportError) {
-        endLater(error)
-    }
-
+    func closed(_ connection: Connection, _ error: TransportError) { endLater(error) }
 }

@@ -11,11 +11,11 @@ protocol ConnectionOwner: AnyObject {
     /// The other side has accepted our hello.
     func opened(_ connection: Connection, _ welcome: Welcome)
     func received(_ frame: [UInt8], on connection: Connection)
-    /// All that could be read at once was delivered, at least one frame.
+    /// A read cycle that delivered at least one frame has ended.
     func readCompleted(on connection: Connection)
     /// After a refused `send`, there is room again.
     func drained(_ connection: Connection)
-    /// The end; once for every connection that reached its channel's pipeline.
+    /// Called once for every connection that reached its channel's pipeline.
     func closed(_ connection: Connection, _ error: TransportError)
 }
 
@@ -99,7 +99,7 @@ final class Connection: ChannelInboundHandler {
     var channel: (any Channel)? { context?.channel }
     private(set) var remoteAddress = "unknown"
 
-    /// Payload bytes of the largest frame that is accepted from now on.
+    /// Sets the limit for a frame's payload, in bytes.
     func acceptFrames(upTo limit: Int) { decoder.limit = limit }
 
     // MARK: Opening and closing
@@ -143,7 +143,7 @@ final class Connection: ChannelInboundHandler {
     func fail(_ error: TransportError, answer: Rejection? = nil) {
         if failure == nil { failure = error }
         if let answer { write(.rejection(answer)) }
-        _ = machine.end()
+        machine.end()
         context?.close(promise: nil)
     }
 
@@ -156,7 +156,7 @@ final class Connection: ChannelInboundHandler {
     private func finish() {
         guard !hasFinished else { return }
         hasFinished = true
-        _ = machine.end()
+        machine.end()
         deadline?.cancel()
         owner.closed(self, failure ?? unexplainedEnd)
     }
@@ -189,7 +189,7 @@ final class Connection: ChannelInboundHandler {
                     hasDelivered = true
                     owner.received(frame, on: self)
                 } else {
-                    shakeHands(frame)
+                    handleHandshake(frame)
                 }
             }
         } catch {
@@ -216,7 +216,7 @@ final class Connection: ChannelInboundHandler {
         owner.readCompleted(on: self)
     }
 
-    private func shakeHands(_ frame: [UInt8]) {
+    private func handleHandshake(_ frame: [UInt8]) {
         switch machine.received(frame, from: remoteAddress) {
         case .ask(let hello): answer(hello)
         case .opened(let welcome):
@@ -245,7 +245,7 @@ final class Connection: ChannelInboundHandler {
         owner.accepted(hello, on: self)
     }
 
-    /// Ends the connection if the frame that was unfinished at the last sweep still is, although bytes were read.
+    /// Ends the connection if the same frame was already incomplete at the last sweep, unless reading is paused.
     func sweep(_ timeout: Span) {
         guard isReading else {
             framesAtSweep = nil
@@ -303,7 +303,7 @@ final class Connection: ChannelInboundHandler {
         return true
     }
 
-    /// Hands what is queued to the channel, as long as that can take it, and flushes once.
+    /// Writes queued frames while the channel is writable, and flushes once.
     func flush() {
         guard queue.bytes > 0, let context, machine.isOpen else { return }
         let channel = context.channel
@@ -324,7 +324,7 @@ final class Connection: ChannelInboundHandler {
         if context.channel.isWritable { flush() }
     }
 
-    /// Tells a refused sender to go on, and reads or does not read by how much still waits.
+    /// Notifies a refused sender that there is room, and pauses or resumes reading by the size of the queue.
     private func updateFlowControl() {
         if queue.mayResume {
             queue.wasRefused = false

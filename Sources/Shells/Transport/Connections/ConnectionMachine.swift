@@ -1,6 +1,6 @@
 import HoldfastPrimitives
 
-/// The states of a connection, without its bytes: the meaning of each frame, and what to do.
+/// The state machine of a connection's handshake. It does no I/O.
 ///
 /// Accepting: hello → asked → open. Dialing: hello sent → open. An unexpected frame ends it.
 struct ConnectionMachine: Sendable {
@@ -39,7 +39,7 @@ struct ConnectionMachine: Sendable {
     /// The version of the protocol that both sides speak; nil until the handshake is done.
     var version: UInt16? { if case .open(let version) = state { version } else { nil } }
 
-    /// What to send once the connection is open.
+    /// The first frame to send, if this side dialed.
     var greeting: Hello? { if case .dialing(let hello) = state { hello } else { nil } }
 
     mutating func received(_ frame: [UInt8], from address: String) -> Action {
@@ -47,22 +47,19 @@ struct ConnectionMachine: Sendable {
         case .open: return .deliver
         case .ended: return .ignore
         case .deciding:
-            return fail(.protocolViolation("a frame came before the handshake was answered"), answer: nil)
+            return fail(.protocolViolation("a frame came before the handshake was answered"))
         case .accepting:
             do { return accept(try HandshakeMessage(frame)) } catch {
-                return fail(
-                    .protocolViolation("the handshake is malformed: \(error)"),
-                    answer: Rejection(.malformed, "the handshake is malformed: \(error)"))
+                return rejectMalformed("the handshake is malformed: \(error)")
             }
         case .dialing(let hello):
             do { return conclude(hello, try HandshakeMessage(frame), address) } catch {
-                return fail(.protocolViolation("the answer to the handshake is malformed: \(error)"), answer: nil)
+                return fail(.protocolViolation("the answer to the handshake is malformed: \(error)"))
             }
         }
     }
 
-    /// The owner's decision on the hello it was asked about: the welcome to send, or the rejection after which to
-    /// close.
+    /// Applies the owner's decision on the hello. Returns the welcome to send, or the rejection to send before closing.
     mutating func decide(_ admission: Admission, as identity: Identity) -> HandshakeMessage {
         guard case .deciding(let version) = state else { preconditionFailure("a decision without a hello") }
         switch admission {
@@ -75,18 +72,10 @@ struct ConnectionMachine: Sendable {
         }
     }
 
-    /// - Returns: whether it had not ended before.
-    mutating func end() -> Bool {
-        defer { state = .ended }
-        return !isEnded
-    }
+    mutating func end() { state = .ended }
 
     private mutating func accept(_ message: HandshakeMessage) -> Action {
-        guard case .hello(let hello) = message else {
-            return fail(
-                .protocolViolation("the handshake begins with an answer"),
-                answer: Rejection(.malformed, "the handshake begins with an answer"))
-        }
+        guard case .hello(let hello) = message else { return rejectMalformed("the handshake begins with an answer") }
         let ours = WireVersion.supported
         guard hello.versions.overlaps(ours) else {
             let advice =
@@ -105,18 +94,20 @@ struct ConnectionMachine: Sendable {
 
     private mutating func conclude(_ hello: Hello, _ message: HandshakeMessage, _ address: String) -> Action {
         switch message {
-        case .hello: return fail(.protocolViolation("the handshake is answered with a handshake"), answer: nil)
-        case .rejection(let rejection): return fail(.rejected(by: address, rejection), answer: nil)
+        case .hello: return fail(.protocolViolation("the handshake is answered with a handshake"))
+        case .rejection(let rejection): return fail(.rejected(by: address, rejection))
         case .welcome(let welcome):
-            if let mismatch = hello.mismatch(with: welcome) {
-                return fail(.rejected(by: address, mismatch), answer: nil)
-            }
+            if let mismatch = hello.mismatch(with: welcome) { return fail(.rejected(by: address, mismatch)) }
             state = .open(version: welcome.version)
             return .opened(welcome)
         }
     }
 
-    private mutating func fail(_ error: TransportError, answer: Rejection?) -> Action {
+    private mutating func rejectMalformed(_ reason: String) -> Action {
+        fail(.protocolViolation(reason), answer: Rejection(.malformed, reason))
+    }
+
+    private mutating func fail(_ error: TransportError, answer: Rejection? = nil) -> Action {
         state = .ended
         return .fail(error, answer: answer)
     }

@@ -15,6 +15,7 @@ final class Dialer: DialingOwner {
     private var state = State.idle
     private var isWanted: Bool
     private var openSince = NIODeadline.uptimeNanoseconds(0)
+    /// The error of the previous attempt.
     private var reported: TransportError.Code?
 
     private enum State {
@@ -89,12 +90,10 @@ final class Dialer: DialingOwner {
         state = .dialing(connection)
         let address = address
         Sockets.dial(address, on: transport.loop, timeout: settings.connectTimeout, settings.security, connection)
-            .assumeIsolated().whenFailure { [self] error in
-                failed(connection, Sockets.dialError(address, error))
-            }
+            .assumeIsolated().whenFailure { [self] error in failed(connection, Sockets.dialError(address, error)) }
     }
 
-    // MARK: - Events of the connection
+    // MARK: Events of the connection
 
     func opened(_ connection: Connection, _ welcome: Welcome) {
         guard case .dialing(let current) = state, current === connection else { return }
@@ -120,7 +119,7 @@ final class Dialer: DialingOwner {
     }
 
     func closed(_ connection: Connection, _ error: TransportError) {
-        if case .open(let current) = state, current === connection {
+        if self.connection === connection {
             isWanted = !isBulk
             if NIODeadline.now() - openSince >= .nanoseconds(transport.settings.backoff.longest.nanoseconds) {
                 backoff.reset()
@@ -134,7 +133,7 @@ final class Dialer: DialingOwner {
 
     func readCompleted(on connection: Connection) { transport.scheduleTurn() }
 
-    // MARK: - Trying again
+    // MARK: Trying again
 
     private func failed(_ connection: Connection, _ error: TransportError) {
         guard case .dialing(let current) = state, current === connection else { return }

@@ -33,7 +33,7 @@ enum FrameError: Error, Hashable, CustomStringConvertible {
         case .oversized(let bytes, let limit): "a frame of \(bytes) bytes is over the limit of \(limit)"
         case .empty: "a frame is empty"
         case .damaged(let announced, let found):
-            "a frame's checksum is \(String(found, radix: 16)), its header says \(String(announced, radix: 16))"
+            "a frame's checksum is \(String(found, radix: 16)), its header has \(String(announced, radix: 16))"
         }
     }
 }
@@ -148,7 +148,7 @@ struct OutboundQueue {
         return true
     }
 
-    /// Takes the oldest buffer of whole frames.
+    /// Removes the oldest buffer of whole frames.
     mutating func takeFirst() -> ByteBuffer? {
         guard bytes > 0 else { return nil }
         let first: ByteBuffer

@@ -8,7 +8,7 @@ public enum WireVersion {
 
 /// Identifies a side of a connection in the handshake.
 public struct Identity: Hashable, Sendable {
-    /// Nil: not (yet) part of a cluster, or a client that takes any.
+    /// Nil: not (yet) part of a cluster, or a client that accepts any.
     public var cluster: UniqueID?
     /// Nil: a client, or a node that has not joined.
     public var node: NodeID?
@@ -53,7 +53,7 @@ public struct Identity: Hashable, Sendable {
             return Rejection(.otherNode, "this is \(own), not node \(expected)")
         }
         if isPeer && hello.identity.node == node {
-            return Rejection(.otherFile, "both sides say that they are node \(hello.identity.node?.description ?? "0")")
+            return Rejection(.otherFile, "both sides claim to be node \(hello.identity.node?.description ?? "0")")
         }
         return nil
     }

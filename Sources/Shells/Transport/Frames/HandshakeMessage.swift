@@ -3,13 +3,13 @@ import HoldfastPrimitives
 /// The payload of a handshake frame.
 ///
 /// Its layout never changes between versions, as the version is not known before it is read: later versions may only
-/// append fields, and readers pass over what follows the fields they know.
+/// append fields, and readers ignore what follows the fields they know.
 enum HandshakeMessage: Hashable, Sendable {
     case hello(Hello)
     case welcome(Welcome)
     case rejection(Rejection)
 
-    /// "HOLDFAST" as it lies on the wire.
+    /// "HOLDFAST" in little-endian order.
     static let magic: UInt64 = 0x5453_4146_444C_4F48
     static let rejectionBytesMax = 1_024
 
@@ -83,7 +83,7 @@ enum HandshakeMessage: Hashable, Sendable {
             versions: lowest...highest)
     }
 
-    /// At most `rejectionBytesMax` bytes, cut between characters.
+    /// At most `rejectionBytesMax` bytes, truncated at a character boundary.
     private static func shortened(_ message: String) -> String {
         var message = message
         while message.utf8.count > rejectionBytesMax { message.removeLast() }
@@ -108,7 +108,7 @@ extension ByteWriter {
         for process in earlier { write(process) }
     }
 
-    /// Nothing before the cluster's first recovery.
+    /// Writes nothing before the cluster's first recovery.
     fileprivate mutating func write(lineage: [NodeID]) {
         guard !lineage.isEmpty else { return }
         write(UInt16(lineage.count))

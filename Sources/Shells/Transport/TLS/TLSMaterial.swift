@@ -19,7 +19,7 @@ struct TLSMaterial: Sendable {
     /// How often a certificate was removed from the file since the process started.
     var caRemovals = 0
     var summary: CertificateSummary
-    /// The CA's that is valid the longest: while a CA is replaced, the file has two.
+    /// The CA certificate that is valid the longest. While a CA is replaced, the file has two.
     var authority: CertificateSummary
 
     /// How long to wait for the other side's closing message.
@@ -39,7 +39,7 @@ struct TLSMaterial: Sendable {
         let key: NIOSSLPrivateKey
         do { key = try NIOSSLPrivateKey(file: keyFile, format: .pem) } catch {
             throw .certificates(
-                "\(keyFile) holds no private key in PEM, or one with a passphrase, which is not supported")
+                "\(keyFile) contains no private key in PEM, or one with a passphrase, which is not supported")
         }
         do {
             var client = TLSConfiguration.makeClientConfiguration()
@@ -81,11 +81,8 @@ struct TLSMaterial: Sendable {
 
     /// One certificate or more, the first of them the side's own.
     private static func certificates(_ file: String) throws(TransportError) -> [NIOSSLCertificate] {
-        do {
-            let certificates = try NIOSSLCertificate.fromPEMFile(file)
-            if !certificates.isEmpty { return certificates }
-        } catch {}
-        throw .certificates("\(file) holds no certificate in PEM; `holdfast certificates` makes one")
+        if let certificates = try? NIOSSLCertificate.fromPEMFile(file), !certificates.isEmpty { return certificates }
+        throw .certificates("\(file) contains no certificate in PEM; `holdfast certificates` makes one")
     }
 }
 
@@ -94,13 +91,11 @@ struct FileStamp: Hashable, Sendable {
     private var seconds: Int
     private var nanoseconds: Int
     private var size: Int
-    private var number: UInt64
+    private var inode: UInt64
 
     /// - Throws: `.certificates` for a file that is not there or may not be read.
     static func all(_ files: [String]) throws(TransportError) -> [FileStamp] {
-        var stamps: [FileStamp] = []
-        for file in files { stamps.append(try FileStamp(file)) }
-        return stamps
+        try files.map { file throws(TransportError) in try FileStamp(file) }
     }
 
     private init(_ file: String) throws(TransportError) {
@@ -116,7 +111,7 @@ struct FileStamp: Hashable, Sendable {
         seconds = Int(time.tv_sec)
         nanoseconds = Int(time.tv_nsec)
         size = Int(status.st_size)
-        number = UInt64(status.st_ino)
+        inode = UInt64(status.st_ino)
     }
 }
 
@@ -152,7 +147,6 @@ struct CertificateNames: Hashable, Sendable {
         }
     }
 
-    /// For people.
     var texts: [String] { names + addresses.map(Self.text) }
 
     private static func bytes(of host: String) -> [UInt8]? {
@@ -170,7 +164,7 @@ struct CertificateNames: Hashable, Sendable {
 }
 
 extension [String] {
-    /// `a, b and c` in an error about a certificate.
+    /// A certificate's hosts, for error messages.
     var listedHosts: String { isEmpty ? "no host at all, as a client's does" : joined(separator: ", ") }
 }
 
@@ -218,7 +212,7 @@ enum CertificateSubject {
     private struct Fields {
         var rest: ArraySlice<UInt8>
 
-        /// Takes the next value if it has this tag.
+        /// Consumes the next value if it has this tag.
         mutating func next(_ tag: Tag) -> Fields? {
             var bytes = rest
             guard bytes.popFirst() == tag.rawValue, let first = bytes.popFirst() else { return nil }

@@ -1,3 +1,4 @@
+import HoldfastPrimitives
 import Logging
 import NIOCore
 internal import NIOSSL
@@ -51,7 +52,7 @@ struct TLSSession {
         default: return nil
         }
         if reasons.contains(.eofDuringHandshake) {
-            // The dialing side should know. On the other side, anybody may be trying the port.
+            // Only worth reporting for a dial: an accepted connection may be a port scan.
             return isDialing
                 ? .untrusted("the node closed the connection during the TLS handshake; does it serve with TLS?") : nil
         }
@@ -68,10 +69,10 @@ struct TLSSession {
             return
                 "the other side has no certificate: every client needs one of this cluster's CA, as `holdfast certificates client` makes"
         }
-        if ["WRONG_VERSION_NUMBER", "HTTP_REQUEST", "HTTPS_PROXY_REQUEST", "UNEXPECTED_MESSAGE", "UNEXPECTED_RECORD"]
-            .contains(
-                where: { text.contains("OPENSSL_internal:" + $0) })
-        {
+        let notTLS = [
+            "WRONG_VERSION_NUMBER", "HTTP_REQUEST", "HTTPS_PROXY_REQUEST", "UNEXPECTED_MESSAGE", "UNEXPECTED_RECORD",
+        ]
+        if notTLS.contains(where: { text.contains("OPENSSL_internal:" + $0) }) {
             return "\(other) does not speak TLS, and this side does: both or none must be started with certificates"
         }
         return nil
@@ -117,14 +118,7 @@ struct TLSSession {
     /// Seconds since 1970.
     static var now: Int64 { Int64(time(nil)) }
 
-    /// ISO 8601, to the second.
-    static func date(_ seconds: Int64) -> String {
-        var (time, parts) = (time_t(seconds), tm())
-        gmtime_r(&time, &parts)
-        func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
-        return
-            "\(1900 + parts.tm_year)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))T\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec))Z"
-    }
+    private static func date(_ seconds: Int64) -> String { CalendarTime(seconds: seconds, fraction: []).description }
 }
 
 @available(*, unavailable) extension TLSSession: Sendable {}

@@ -54,10 +54,10 @@ public final class TransportSecurity: Sendable {
         return true
     }
 
-    /// This side's own certificate, in words: the hosts that it names, and when it expires.
+    /// This side's own certificate.
     public var certificate: CertificateSummary { material.summary }
 
-    /// The CA's, in words.
+    /// The CA's certificate.
     public var authority: CertificateSummary { material.authority }
 
     var material: TLSMaterial { state.withLock { $0.material } }
@@ -82,8 +82,7 @@ public final class TransportSecurity: Sendable {
         let material = material
         return TLSSession(
             handler: NIOSSLServerHandler(context: isHTTP ? material.http : material.server), dialed: nil,
-            security: self,
-            caRemovals: material.caRemovals)
+            security: self, caRemovals: material.caRemovals)
     }
 
     /// Puts TLS at the head of an HTTP connection's pipeline: with this side's certificate, and without asking for the
