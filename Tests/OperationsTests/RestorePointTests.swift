@@ -4,20 +4,21 @@ import Testing
 @testable import HoldfastOperations
 
 @Suite struct RestorePointTests {
-    /// Cuts a log with records at the indexes 2, 3, … that have these times.
-    private func cut(_ times: [Int64], until: Int64, checkpoint: UInt64? = nil, from first: UInt64 = 2) -> RestorePoint
+    /// The restore point of a log with records at the indexes 2, 3, … that have these times.
+    private func point(_ times: [Int64], until: Int64, checkpoint: UInt64? = nil, from first: UInt64 = 2)
+        -> RestorePoint
     {
         let last = LogIndex(first + UInt64(times.count))
-        var cut = RestorePoint(
+        var point = RestorePoint(
             last: last, until: WallTime(milliseconds: until), checkpoint: checkpoint.map { LogIndex($0) })
         for (offset, time) in times.enumerated() {
-            cut.take(LogIndex(first + UInt64(offset)), recordedAt: WallTime(milliseconds: time))
+            point.add(LogIndex(first + UInt64(offset)), recordedAt: WallTime(milliseconds: time))
         }
-        return cut
+        return point
     }
 
     @Test(arguments: [
-        // In order: cuts at the first one that is too late.
+        // In order: ends before the first one that is too late.
         ([10, 20, 30, 40], 20, UInt64(3), 2, 0), ([10, 20, 30, 40], 25, 3, 2, 0), ([10, 20], 9, 1, 2, 0),
         ([10, 20], 20, 4, 0, 0), ([], 5, 2, 0, 0),
         // One owner's clock was ahead: entries after its own that are in time are restored, and so are its own.
@@ -27,9 +28,9 @@ import Testing
     func `a shard comes back up to its last entry in time, and what is left out is counted`(
         times: [Int64], until: Int64, through: UInt64, leftOut: Int, ahead: Int
     ) {
-        let cut = cut(times, until: until)
-        #expect(cut.through == LogIndex(through) && cut.leftOut == leftOut && cut.ahead == ahead, "\(cut)")
-        #expect((cut.leftOutTimes != nil) == (leftOut > 0))
+        let point = point(times, until: until)
+        #expect(point.through == LogIndex(through) && point.leftOut == leftOut && point.ahead == ahead, "\(point)")
+        #expect((point.leftOutTimes != nil) == (leftOut > 0))
     }
 
     @Test(arguments: [
@@ -41,14 +42,14 @@ import Testing
     func `a trimmed shard comes back for every moment from its checkpoint on`(
         times: [Int64], checkpoint: UInt64, earliest: Int64
     ) {
-        let cut = cut(times, until: 1_000, checkpoint: checkpoint, from: 10)
-        #expect(cut.earliest == WallTime(milliseconds: earliest))
-        // A cut at that moment includes the checkpoint.
-        let first = self.cut(times, until: earliest, checkpoint: checkpoint, from: 10)
+        let point = point(times, until: 1_000, checkpoint: checkpoint, from: 10)
+        #expect(point.earliest == WallTime(milliseconds: earliest))
+        // A restore to that moment includes the checkpoint.
+        let first = self.point(times, until: earliest, checkpoint: checkpoint, from: 10)
         #expect(first.through >= LogIndex(checkpoint))
     }
 
-    @Test func `a trimmed shard without a record tells no time`() {
-        #expect(cut([], until: 5, checkpoint: 9, from: 10).earliest == nil)
+    @Test func `a trimmed shard without a record has no earliest time`() {
+        #expect(point([], until: 5, checkpoint: 9, from: 10).earliest == nil)
     }
 }

@@ -113,7 +113,7 @@ public struct BackupManifest: Codable, Hashable, Sendable {
     /// In the order of their groups.
     public var shards: [Shard]
 
-    /// One shard as of the cut.
+    /// One shard at the moment of the backup.
     public struct Shard: Codable, Hashable, Sendable {
         /// `KIND/NUMBER`.
         public var shard: String

@@ -36,20 +36,19 @@ public enum Backups {
         }
     }
 
-    /// The same into a folder that the caller manages.
+    /// Like `take`, but the caller creates and removes the folder.
     /// - Parameter released: called once the shards accept commands again.
     package static func copy(
         _ cluster: Cluster, into folder: String, within limit: Duration, withStates: Bool = false,
-        released: () -> Void = {},
-        copying: @escaping OperationProgress, verifying: @escaping OperationProgress = { _, _ in }
+        released: () -> Void = {}, copying: @escaping OperationProgress,
+        verifying: @escaping OperationProgress = { _, _ in }
     ) async throws -> BackupManifest {
         let cut = try await ConsistentCut.take(of: cluster, within: limit)
         released()
         let time = ISO8601DateFormatter().string(from: Date())
         let file = try JournalFile.openRecovered(directory: folder)
         do {
-            var copy = ClusterCopy(of: cluster, at: cut, progress: copying)
-            copy.copiesStates = withStates
+            var copy = ClusterCopy(of: cluster, at: cut, copiesStates: withStates, progress: copying)
             try await copy.write(to: file)
             try file.close()
         } catch {

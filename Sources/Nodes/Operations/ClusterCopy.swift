@@ -77,7 +77,7 @@ package struct ConsistentCut {
         let token = UInt64.random(in: .min ... .max)
         let begun = clock.now
         do {
-            try await each(&shards, pause) { (shard) throws(Failure) in
+            shards = try await each(shards, pause) { (shard) throws(Failure) in
                 try await cluster.hold(
                     shard.group, on: shard.owner, cut: token, milliseconds: pauseMilliseconds, timeout: timeLimit)
             }
@@ -87,11 +87,10 @@ package struct ConsistentCut {
             guard later.shards.map(\.group) == status.shards.map(\.group) else {
                 throw Failure(.unavailable, "an entity kind was registered meanwhile")
             }
-            let paused = shards
-            try await each(&shards) { (shard) throws(Failure) in
+            let released = try await each(shards) { (shard) throws(Failure) in
                 try await cluster.release(shard.group, on: shard.owner, cut: token, timeout: timeLimit)
             }
-            guard paused.map(\.point) == shards.map(\.point) else {
+            guard released.map(\.point) == shards.map(\.point) else {
                 throw Failure(.unavailable, "a shard accepted commands while it was paused")
             }
             return ConsistentCut(
@@ -101,8 +100,7 @@ package struct ConsistentCut {
                 heldMilliseconds: Int64((clock.now - begun) / .milliseconds(1)))
         } catch {
             // Release the others, so that their callers need not wait until the pauses expire.
-            var abandoned = shards
-            try? await each(&abandoned) { (shard) throws(Failure) in
+            _ = try? await each(shards) { (shard) throws(Failure) in
                 (try? await cluster.release(shard.group, on: shard.owner, cut: token, timeout: timeLimit))
                     ?? shard.point
             }
@@ -110,35 +108,33 @@ package struct ConsistentCut {
         }
     }
 
-    /// Asks all shards' owners at once.
+    /// Asks all shards' owners concurrently, and returns the shards with the points that they answered.
     private static func each(
-        _ shards: inout [ShardEnd], _ pause: Duration = .zero,
+        _ shards: [ShardEnd], _ pause: Duration = .zero,
         _ ask: @escaping @Sendable (ShardEnd) async throws(Failure) -> FencePoint
-    ) async throws {
-        let asked = shards
-        let points = try await withThrowingTaskGroup(of: (Int, FencePoint).self) { group in
-            for (position, shard) in asked.enumerated() {
+    ) async throws -> [ShardEnd] {
+        try await withThrowingTaskGroup(of: (Int, FencePoint).self) { group in
+            for (position, shard) in shards.enumerated() {
                 group.addTask {
                     try await ContinuousClock().sleep(for: pause * position)
                     return (position, try await ask(shard))
                 }
             }
-            var points: [(Int, FencePoint)] = []
-            for try await point in group { points.append(point) }
-            return points
+            var answered = shards
+            for try await (position, point) in group { answered[position].point = point }
+            return answered
         }
-        for (position, point) in points { shards[position].point = point }
     }
 }
 
-/// Copies every shard's log up to a cut into one journal, from any healthy replicas; the owners come last.
+/// Copies every shard's log up to a consistent cut into one journal, from any healthy replicas; the owners come last.
 struct ClusterCopy {
     let cluster: Cluster
     let cut: ConsistentCut
     let progress: OperationProgress
     /// Also copies each shard's checkpoint, unless it is newer than the cut.
-    var copiesStates = false
-    private(set) var entries = 0
+    let copiesStates: Bool
+    private var entries = 0
     /// The cluster has had writes since the cut.
     private var isThrottled = false
     private let total: Int64
@@ -146,9 +142,10 @@ struct ClusterCopy {
     /// How long to wait for a replica that has not reached the cut.
     private static let timeLimit = Duration.seconds(5)
 
-    init(of cluster: Cluster, at cut: ConsistentCut, progress: @escaping OperationProgress) {
+    init(of cluster: Cluster, at cut: ConsistentCut, copiesStates: Bool, progress: @escaping OperationProgress) {
         self.cluster = cluster
         self.cut = cut
+        self.copiesStates = copiesStates
         self.progress = progress
         total = cut.shards.reduce(0) { $0 &+ Int64(clamping: $1.point.index.rawValue) }
     }
@@ -190,7 +187,7 @@ struct ClusterCopy {
             group: log.group, kind: log.id?.kind ?? "", number: log.id?.number ?? 0,
             configuration: Configuration(voters: nodes.sorted()))
         log.batch.createGroup(descriptor)
-        var states: (point: SnapshotPoint, state: ShardCheckpoint)?
+        var states: WholeCheckpoint?
         for node in nodes where copiesStates && log.id != nil && states == nil {
             states = try? await checkpoint(of: log.group, on: node, through: log.end)
         }
@@ -224,8 +221,7 @@ struct ClusterCopy {
         if replica.first > log.next {
             // The first entries are trimmed, so the copy begins with the checkpoint.
             let start = try await checkpoint(of: group, on: node, through: log.end)
-            log.batch.hardState(group, term: start.point.term, vote: nil)
-            log.batch.installSnapshot(group, at: start.point, start.state)
+            log.batch.startLog(group, after: start)
             log.isTrimmed = true
             log.next = start.point.index.next
             log.checksum = start.point.checksum
@@ -278,7 +274,7 @@ struct ClusterCopy {
 
     private func checkpoint(
         of group: GroupID, on node: NodeID, through end: LogIndex
-    ) async throws(Failure) -> (point: SnapshotPoint, state: ShardCheckpoint) {
+    ) async throws(Failure) -> WholeCheckpoint {
         let found = try await cluster.checkpoint(of: group, on: node)
         guard found.point.index <= end else {
             throw Failure(
@@ -287,7 +283,7 @@ struct ClusterCopy {
                     + "(\(end)): try again, or raise --retain")
         }
         do throws(MalformedBytes) {
-            return (found.point, try ShardCheckpoint(encoded: found.bytes))
+            return WholeCheckpoint(point: found.point, state: try ShardCheckpoint(encoded: found.bytes))
         } catch {
             throw Failure(.unreadableReply, "its checkpoint cannot be read: \(error)")
         }

@@ -42,7 +42,7 @@ package struct ClusterRecovery: Sendable {
         do throws(RecoveryRefusal) { return try RecoveryPlan(surveys, lost: lost) } catch { throw failure(error) }
     }
 
-    /// Acts, and waits until every recovered group has an owner.
+    /// Carries out the plan, and waits until every recovered group has an owner.
     /// - Parameter source: who asks, for the log of operators' acts.
     package mutating func run(source: String, timeout: Duration) async throws -> RecoveryPlan {
         let end = ContinuousClock.now + timeout
@@ -70,13 +70,13 @@ package struct ClusterRecovery: Sendable {
         for (address, task) in tasks {
             switch await task.value {
             case .failure(let failure): trouble = failure
-            case .success(let answer): try take(answer, from: address)
+            case .success(let answer): try record(answer, from: address)
             }
         }
         return trouble
     }
 
-    private mutating func take(_ answer: NodeProbe.Answer, from address: String) throws {
+    private mutating func record(_ answer: NodeProbe.Answer, from address: String) throws {
         guard answer.cluster == cluster ?? answer.cluster else {
             throw OperationFailure(.refused, "other-cluster", "--connect names nodes of different clusters.")
         }

@@ -9,7 +9,7 @@ import HoldfastProtocol
 ///
 /// Checksums are chained, so equal ones at one index mean equal logs up to it, and a binary search finds the first
 /// difference. States are compared as of one entry, at which every replica takes a checkpoint.
-package struct ClusterVerification {
+package struct ClusterVerification: Sendable {
     package struct Report: Encodable {
         package var cluster: String
         package var sound: Bool
@@ -48,7 +48,7 @@ package struct ClusterVerification {
     package func run() async throws -> Report {
         let status = try await cluster.status(timeout: limit)
         var report = Report(cluster: status.cluster.description, sound: true)
-        let silent = Set(status.members.filter { $0.status != .removed && !($0.isReachable) }.map(\.node))
+        let silent = Set(status.members.filter { $0.status != .removed && !$0.isReachable }.map(\.node))
         for node in silent.sorted() { report.unchecked.append("node \(node) does not answer") }
         let total = status.shards.reduce(Int64(0)) { $0 &+ Int64(clamping: $1.commit?.rawValue ?? 0) }
         var done: Int64 = 0
@@ -92,12 +92,10 @@ package struct ClusterVerification {
             return
         }
         let from = isQuick ? end : start
-        let cluster = cluster
-        let limit = limit
         let scans = await withTaskGroup(of: LogScan.self) { group in
             for (position, item) in replicas.enumerated() {
                 group.addTask {
-                    await Self.scan(cluster, shard.group, item.node, from: from, through: end, limit) { index in
+                    await scan(shard.group, on: item.node, from: from, through: end) { index in
                         if position == 0 { progress(Int64(clamping: index.rawValue)) }
                     }
                 }
@@ -114,7 +112,7 @@ package struct ClusterVerification {
         for other in complete.dropFirst() where other.checksum != complete[0].checksum {
             let first = try await firstDifference(shard.group, complete[0].node, other.node, from: start, through: end)
             report.problems.append(
-                "\(shard.shard): nodes \(complete[0].node) and \(other.node) hold different histories from "
+                "\(shard.shard): nodes \(complete[0].node) and \(other.node) have different histories from "
                     + "entry \(first) on")
         }
         report.shards.append(
@@ -183,9 +181,8 @@ package struct ClusterVerification {
         var failure: String?
     }
 
-    private static func scan(
-        _ cluster: Cluster, _ group: GroupID, _ node: NodeID, from: LogIndex, through end: LogIndex, _ limit: Duration,
-        progress: @Sendable (LogIndex) -> Void
+    private func scan(
+        _ group: GroupID, on node: NodeID, from: LogIndex, through end: LogIndex, progress: @Sendable (LogIndex) -> Void
     ) async -> LogScan {
         var scan = LogScan(node: node)
         var next = from
@@ -204,7 +201,7 @@ package struct ClusterVerification {
         return scan
     }
 
-    /// The lowest index at which the two have different checksums; they do at `through`.
+    /// The lowest index at which the two have different checksums; they must differ at `through`.
     private func firstDifference(
         _ group: GroupID, _ left: NodeID, _ right: NodeID, from: LogIndex, through: LogIndex
     ) async throws -> LogIndex {

@@ -43,7 +43,7 @@ package enum DurableFile {
         throw OperationFailure.cannotWrite("\(path) is a loop of symbolic links. Nothing was changed.")
     }
 
-    /// Gives a file its name, unless that exists.
+    /// Renames a file durably, but never over an existing one.
     package static func place(_ from: String, as path: String) throws(OperationFailure) {
         if link(from, path) == 0 {
             unlink(from)
@@ -96,9 +96,9 @@ package enum DurableFile {
     ///   - draft: the file that could not be created, if it is not the file itself.
     ///   - code: the error, read at once, as later calls may change `errno`.
     package static func failed(_ path: String, at draft: String? = nil, _ code: Int32 = errno) -> OperationFailure {
-        let place = draft.map { " in \(parent(of: $0))" } ?? ""
+        let folder = draft.map { " in \(parent(of: $0))" } ?? ""
         return OperationFailure(
-            .journal, name(code), "\(path) cannot be written\(place): \(errorText(code)). Nothing was made.")
+            .journal, name(code), "\(path) cannot be written\(folder): \(errorText(code)). Nothing was made.")
     }
 
     /// The error name for scripts if a file or folder cannot be created.

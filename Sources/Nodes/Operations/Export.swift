@@ -10,7 +10,6 @@ import HoldfastShards
 
 /// Exports a journal or a backup as lines of JSON.
 package enum Exporter {
-
     /// Passes every line of an export to `line`, in order and with its line end.
     /// - Returns: the number of entries.
     package static func write(
@@ -148,6 +147,9 @@ extension ExportLine.Body {
         }
     }
 
+    /// The decoded `data`; nil if it is missing or not base64.
+    var bytes: [UInt8]? { data.flatMap { Data(base64Encoded: $0) }.map { [UInt8]($0) } }
+
     /// False for a record whose fields are not all text and JSON.
     private mutating func describe(_ record: EntryRecord) -> Bool {
         guard let events = try? JSONText(record.events), let entity = String(validating: record.entity, as: UTF8.self)
@@ -226,8 +228,7 @@ extension ExportLine.Body {
         }
         return EntryRecord(
             entity: Array(entity.utf8), firstRevision: revision, events: events.bytes, request: request,
-            fingerprint: hash,
-            reply: reply?.bytes ?? [], recordedAt: time, details: details)
+            fingerprint: hash, reply: reply?.bytes ?? [], recordedAt: time, details: details)
     }
 }
 

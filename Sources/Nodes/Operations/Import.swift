@@ -53,7 +53,7 @@ package struct Importer {
                     throw InvalidLine("\(error)")
                 }
                 if shard?.shard.name != body.shard { try open(body.shard, file) }
-                try shard?.take(body, file)
+                try shard?.add(body, file)
                 if body.type != "checkpoint" { summary.entries += 1 }
             } catch let reason as InvalidLine {
                 throw invalid(lines, reason.reason)
@@ -139,7 +139,7 @@ private struct ShardImporter {
         batch.createGroup(shard.newGroup)
     }
 
-    mutating func take(_ body: ExportLine.Body, _ file: JournalFile) throws {
+    mutating func add(_ body: ExportLine.Body, _ file: JournalFile) throws {
         guard body.term >= term.rawValue, body.term <= UInt64(Int64.max) else {
             throw InvalidLine("term \(body.term) comes after term \(term)")
         }
@@ -158,10 +158,8 @@ private struct ShardImporter {
         case "empty": return (.empty, [])
         case "configuration": return (.configuration, [])
         case "opaque":
-            guard let data = body.data.flatMap({ Data(base64Encoded: $0) }) else {
-                throw InvalidLine("an opaque entry needs data in base64")
-            }
-            return (.record, Array(data))
+            guard let bytes = body.bytes else { throw InvalidLine("an opaque entry needs data in base64") }
+            return (.record, bytes)
         case "record":
             let record = try body.record()
             // It concerns the shard, not an entity.
@@ -187,18 +185,15 @@ private struct ShardImporter {
         guard log.next == LogIndex(1), body.index > 0, body.index < UInt64(Int64.max) else {
             throw InvalidLine("a checkpoint must come before all entries of its shard")
         }
-        guard let data = body.data.flatMap({ Data(base64Encoded: $0) }),
-            var state = try? ShardCheckpoint(encoded: Array(data)),
+        guard let bytes = body.bytes, var state = try? ShardCheckpoint(encoded: bytes),
             state.index.rawValue == body.index
         else { throw InvalidLine("the checkpoint of \(body.shard) cannot be read") }
         // The earlier entries are gone, so the chain begins here.
         state.checksum = 0
         let point = SnapshotPoint(
             index: LogIndex(body.index), term: Term(body.term), checksum: 0, configuration: NewCluster.alone)
-        let moved = log.begin(after: WholeCheckpoint(point: point, state: state))
+        batch.startLog(shard.group, after: log.begin(after: WholeCheckpoint(point: point, state: state)))
         hasCheckpoint = true
-        batch.hardState(shard.group, term: point.term, vote: nil)
-        batch.installSnapshot(shard.group, at: moved.point, moved.state)
     }
 
     mutating func write(_ file: JournalFile) throws {
@@ -228,7 +223,7 @@ package struct LineSource {
     private var digest: UInt64 = 0
     private(set) var bytesRead: Int64 = 0
 
-    /// A line may hold a checkpoint, but must fit in memory.
+    /// A line may contain a checkpoint, but must fit in memory.
     private static let lineBytesMax = 1 << 30
     private static let chunkBytes = 1 << 20
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
@@ -249,12 +244,12 @@ package struct LineSource {
         while true {
             if let end = buffer[searched...].firstIndex(of: UInt8(ascii: "\n")) {
                 defer { start = end + 1 }
-                return take(buffer[start..<end], isWhole: true)
+                return consume(buffer[start..<end], isWhole: true)
             }
             guard !isAtEnd, buffer.count - start <= Self.lineBytesMax else {
                 guard start < buffer.count else { return nil }
                 defer { start = buffer.count }
-                return take(buffer[start...], isWhole: false)
+                return consume(buffer[start...], isWhole: false)
             }
             buffer.removeSubrange(..<start)
             start = 0
@@ -263,7 +258,7 @@ package struct LineSource {
         }
     }
 
-    private mutating func take(_ found: ArraySlice<UInt8>, isWhole: Bool) -> [UInt8] {
+    private mutating func consume(_ found: ArraySlice<UInt8>, isWhole: Bool) -> [UInt8] {
         bytesRead += Int64(found.count) + 1
         var found = found
         if isWhole, found.last == UInt8(ascii: "\r") { found.removeLast() }

@@ -74,7 +74,7 @@ enum NewCluster {
                     type: .record, payload: record.encoded()))
         }
         var batch = WriteBatch()
-        // The founder is a member: the first command says so.
+        // The first command has made the founder a member.
         batch.adoptCluster(cluster, node: node, name: state.member(node)!.name)
         batch.createGroup(GroupDescriptor(group: .directory, kind: "", number: 0, configuration: alone))
         batch.hardState(.directory, term: term, vote: nil)
@@ -103,13 +103,13 @@ struct NewLog {
         return new
     }
 
-    /// The checkpoint as of the last appended entry.
-    func moved(_ checkpoint: WholeCheckpoint) -> WholeCheckpoint {
-        var moved = checkpoint
-        moved.point.checksum = checksum
-        moved.point.configuration = NewCluster.alone
-        moved.state.checksum = checksum
-        return moved
+    /// The checkpoint with the new members and the last appended entry's checksum.
+    func rebased(_ checkpoint: WholeCheckpoint) -> WholeCheckpoint {
+        var rebased = checkpoint
+        rebased.point.checksum = checksum
+        rebased.point.configuration = NewCluster.alone
+        rebased.state.checksum = checksum
+        return rebased
     }
 
     /// Starts after a checkpoint without its entries. Its checksum begins the new chain.
@@ -117,7 +117,7 @@ struct NewLog {
         checksum = checkpoint.point.checksum
         next = checkpoint.point.index.next
         term = checkpoint.point.term
-        return moved(checkpoint)
+        return rebased(checkpoint)
     }
 }
 
@@ -125,6 +125,14 @@ extension ShardRecord {
     /// The shard's group in a new cluster.
     var newGroup: GroupDescriptor {
         GroupDescriptor(group: group, kind: kind, number: number, configuration: NewCluster.alone)
+    }
+}
+
+extension WriteBatch {
+    /// Starts a group's log after a checkpoint that replaces its earlier entries.
+    mutating func startLog(_ group: GroupID, after checkpoint: WholeCheckpoint) {
+        hardState(group, term: checkpoint.point.term, vote: nil)
+        installSnapshot(group, at: checkpoint.point, checkpoint.state)
     }
 }
 

@@ -46,7 +46,7 @@ public struct NodeReplacement: Hashable, Sendable {
         }
     }
 
-    /// The same with progress.
+    /// Like `run`, but throws the original errors.
     /// - Parameter setAside: called once the old files have been moved.
     package static func replace(
         _ configuration: NodeConfiguration, _ kinds: [any Entity.Type], _ old: String?, _ timeout: Duration,
@@ -58,7 +58,7 @@ public struct NodeReplacement: Hashable, Sendable {
         let folder = try JournalFolder(locking: configuration.dataDirectory)
         let member = try await MemberLookup.find(folder.identity(), named: old, by: configuration)
         let aside = try SetAside(folder, stamp: stamp())
-        setAside(aside.place)
+        setAside(aside.location)
         let node: Node
         do {
             node = try await Node.start(configuration, kinds: kinds)
@@ -68,18 +68,19 @@ public struct NodeReplacement: Hashable, Sendable {
             throw error
         }
         do {
-            try await fill(node, in: member, timeout, progress)
+            try await fill(node, replacing: member, timeout, progress)
         } catch {
             await node.stop()
             throw error
         }
         await node.stop()
         return NodeReplacement(
-            replaced: member.id.rawValue, name: member.name, node: node.id.rawValue, setAside: aside.place)
+            replaced: member.id.rawValue, name: member.name, node: node.id.rawValue, setAside: aside.location)
     }
 
+    /// Removes the old member, and waits until the new node has its replicas.
     private static func fill(
-        _ node: Node, in old: Member, _ timeout: Duration, _ progress: OperationProgress
+        _ node: Node, replacing old: Member, _ timeout: Duration, _ progress: OperationProgress
     ) async throws {
         let clock = ContinuousClock()
         let end = clock.now + timeout
@@ -154,9 +155,7 @@ private enum MemberLookup {
                 "\(data) has not joined a cluster: there is nothing to repair. Start a node on it, or on an "
                     + "empty folder.")
         }
-        let here = map.members.filter {
-            $0.status != .removed && $0.address.description == address
-        }
+        let here = map.members.filter { $0.status != .removed && $0.address.description == address }
         if here.count == 1 { return here[0] }
         throw .usage(
             "\(data) no longer shows which node it belongs to: give --replaces with the node's number; "
@@ -216,7 +215,7 @@ private struct SetAside {
     /// The node's folder.
     let folder: String
     /// Where its files are now.
-    let place: String
+    let location: String
     private let isWithin: Bool
 
     /// - Throws: with everything as it was.
@@ -225,11 +224,11 @@ private struct SetAside {
         let beside = "\(folder.path).set-aside-\(stamp)"
         do throws(JournalError) {
             try folder.move(to: beside)
-            (place, isWithin) = (beside, false)
+            (location, isWithin) = (beside, false)
         } catch {
             let within = "\(folder.path)/set-aside-\(stamp)"
             guard mkdir(within, 0o700) == 0 else { throw error }
-            (place, isWithin) = (within, true)
+            (location, isWithin) = (within, true)
             do {
                 try Self.move(Self.names(in: folder.path), from: folder.path, to: within)
             } catch {
@@ -247,14 +246,14 @@ private struct SetAside {
         }
         if isWithin { return try putBackFiles() }
         if FileManager.default.fileExists(atPath: folder) { try FileManager.default.removeItem(atPath: folder) }
-        try DurableFile.rename(place, to: folder)
+        try DurableFile.rename(location, to: folder)
     }
 
     private func putBackFiles() throws {
-        let old = Self.names(in: place)
+        let old = Self.names(in: location)
         if old.contains(Self.journal) { for name in Self.names(in: folder) { unlink("\(folder)/\(name)") } }
-        try Self.move(old.reversed(), from: place, to: folder)
-        rmdir(place)
+        try Self.move(old.reversed(), from: location, to: folder)
+        rmdir(location)
     }
 
     private static let journal = "journal.db"

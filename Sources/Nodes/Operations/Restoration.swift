@@ -38,7 +38,6 @@ package struct Restoration {
     private let points: [GroupID: RestorePoint]
     package private(set) var summary = Summary(cluster: "")
     private let erasures: ErasureList?
-    private var progress: (Int64) -> Void = { _ in }
 
     package init(_ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil) throws {
         self.source = source
@@ -98,18 +97,17 @@ package struct Restoration {
     /// - Parameters:
     ///   - folder: must not exist.
     ///   - progress: called now and then with the number of entries written.
-    package mutating func write(to folder: String, progress: @escaping (Int64) -> Void = { _ in }) throws {
-        self.progress = progress
+    package mutating func write(to folder: String, progress: (Int64) -> Void = { _ in }) throws {
         try NewCluster.make(in: folder) { file, cluster in
             (summary.cluster, summary.shards) = (cluster.description, 0)
             let new = try NewCluster.write(to: file, cluster, kinds: old.kinds, after: old)
-            for shard in new.shards { try write(shard, to: file) }
+            for shard in new.shards { try write(shard, to: file, progress) }
         }
     }
 
     // MARK: A shard
 
-    private mutating func write(_ shard: ShardRecord, to file: JournalFile) throws {
+    private mutating func write(_ shard: ShardRecord, to file: JournalFile, _ progress: (Int64) -> Void) throws {
         var batch = WriteBatch()
         batch.createGroup(shard.newGroup)
         summary.shards += 1
@@ -125,13 +123,11 @@ package struct Restoration {
                     "\(replica.shard) was trimmed, and its checkpoint is missing. Try another backup.")
             }
             eraser.strip(&start.state)
-            let moved = log.begin(after: start)
-            batch.hardState(shard.group, term: start.point.term, vote: nil)
-            batch.installSnapshot(shard.group, at: moved.point, moved.state)
+            batch.startLog(shard.group, after: log.begin(after: start))
             checkpoint = nil
         }
         try file.write(batch)
-        try copy(replica, to: shard.group, &log, checkpoint, &eraser, file)
+        try copy(replica, to: shard.group, &log, checkpoint, &eraser, file, progress)
         // Data that was erased after the restore point is missing before it, too, and cannot be restored.
         try source.forEachBatch(of: replica, from: log.next) { entries in
             for entry in entries { eraser.leaveOut(entry) }
@@ -151,7 +147,7 @@ package struct Restoration {
 
     private mutating func copy(
         _ replica: ShardStatus, to group: GroupID, _ log: inout NewLog, _ checkpoint: WholeCheckpoint?,
-        _ eraser: inout LogEraser, _ file: JournalFile
+        _ eraser: inout LogEraser, _ file: JournalFile, _ progress: (Int64) -> Void
     ) throws {
         try source.forEachBatch(of: replica, from: log.next, through: points[replica.group]?.through) { read in
             var entries: [Entry] = []
@@ -161,7 +157,7 @@ package struct Restoration {
                 entries.append(log.append(term: entry.term, entry.type, eraser.pass(entry)))
                 // A checkpoint with erased entities is not written: the node makes its own when it starts.
                 if let checkpoint, checkpoint.point.index == entry.index, eraser.count == 0 {
-                    due = log.moved(checkpoint)
+                    due = log.rebased(checkpoint)
                 }
             }
             batch.hardState(group, term: log.term, vote: nil)
@@ -202,7 +198,7 @@ struct RestorePoint {
         try source.forEachBatch(of: replica, from: replica.firstIndex) { read in
             for entry in read where entry.type == .record {
                 // Erased records keep their time.
-                take(
+                add(
                     entry.index,
                     recordedAt: try BlankRecord(entry.payload)?.recordedAt
                         ?? EntryRecord(encoded: entry.payload).recordedAt)
@@ -216,8 +212,8 @@ struct RestorePoint {
         self.checkpoint = checkpoint
     }
 
-    /// The next record of the log.
-    mutating func take(_ index: LogIndex, recordedAt time: WallTime) {
+    /// Accounts for the next record of the log.
+    mutating func add(_ index: LogIndex, recordedAt time: WallTime) {
         newest = max(newest ?? time, time)
         // Before the checkpoint the last time counts, after it the earliest.
         if let checkpoint { earliest = index <= checkpoint ? time : min(earliest ?? time, time) }
