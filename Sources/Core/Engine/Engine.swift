@@ -268,10 +268,11 @@ extension Engine {
         watchDisk()
         expireRequests()
         resumeCopies(after: gap)
-        advanceSendings()
+        advanceTransfers()
         for replica in swept { replica.activation.isDue = true }
         for replica in activeReplicas { visit(replica) }
         compareStates(among: swept)
+        unpinTested()
         divideMemory()
         migrateStates()
         beginCheckpoints()

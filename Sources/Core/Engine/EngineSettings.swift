@@ -68,14 +68,14 @@ public struct EngineSettings: Sendable {
     /// How often the coordinator plans.
     public var planInterval: Span = .milliseconds(200)
     /// A shard writes a checkpoint after this many entries.
-    public var checkpointEntries = 16_384
+    public var checkpointEntries = Checkpoints.Default.entries
     /// A shard writes a checkpoint after this many changed entities. Other groups wait while their rows are written.
     /// The more they are, the more of them share a page of the journal.
-    public var checkpointEntities = 16_384
+    public var checkpointEntities = Checkpoints.Default.entities
     /// A shard writes a checkpoint after this many bytes of changed state.
-    public var checkpointBytes = 8 << 20
+    public var checkpointBytes = Checkpoints.Default.bytes
     /// A shard writes a checkpoint this long after its first change.
-    public var checkpointInterval: Span = .seconds(60)
+    public var checkpointInterval: Span = Checkpoints.Default.interval
     /// Entities loaded at once for a checkpoint.
     public var checkpointLoadsMax = 1_024
     /// How often a shard's replicas are compared, if it has changed.

@@ -45,7 +45,8 @@ final class Replica {
     // Unchecked: as in `Engine`.
     @exclusivity(unchecked) var callers = WaitingCallers()
     @exclusivity(unchecked) var checkpoints: Checkpoints
-    @exclusivity(unchecked) var transfers = CheckpointTransfers()
+    @exclusivity(unchecked) var sender = CheckpointSender()
+    @exclusivity(unchecked) var receiver = CheckpointReceiver()
     var retention = Retention()
     @exclusivity(unchecked) var rebuilds = Rebuilds()
     @exclusivity(unchecked) var migration = StateMigration()
@@ -81,6 +82,13 @@ final class Replica {
     /// Whether callers wait for a commit, a read round or an owner.
     var hasCallers: Bool {
         !(callers.entries.isEmpty && callers.rounds.isEmpty && callers.confirmed.isEmpty && callers.queue.isEmpty)
+    }
+
+    var isInstalling: Bool { receiver.installing != nil }
+
+    /// Whether work on its states needs every tick.
+    var isBusyWithStates: Bool {
+        checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || shard?.hasRebuilds ?? false
     }
 
     /// Whether it is in `Groups.active`.

@@ -275,7 +275,7 @@ extension Engine {
     /// Follows the group into and out of leadership.
     func followRole(_ replica: Replica) {
         let isServing =
-            replica.raft.role == .leader && replica.readRaft { $0.isServing } && replica.transfers.installing == nil
+            replica.raft.role == .leader && replica.readRaft { $0.isServing } && !replica.isInstalling
             && replica.applied >= replica.raft.commit
         if let term = replica.servingTerm, !isServing || term != replica.raft.term {
             dropLeadership(replica)

@@ -64,8 +64,7 @@ extension Engine {
         if settings.broken.contains(.sendUnnumbered) { command.request = nil }
         dispatch(
             OpenRequest(
-                request: .command(command), origin: .work(replica.group, item.id, isDelivery: true), hops: 0,
-                arrived: now))
+                request: .command(command), origin: .work(replica.group, item.id, isDelivery: true), arrived: now))
     }
 
     /// Decides a command that the shard sends itself; it completes the item.
@@ -74,7 +73,7 @@ extension Engine {
             kind: replica.kind, entity: Array(item.entity.utf8), name: followUp.command,
             payload: followUp.payload.bytes, request: nil)
         var pending = OpenRequest(
-            request: .command(command), origin: .work(replica.group, item.id, isDelivery: false), hops: 0, arrived: now)
+            request: .command(command), origin: .work(replica.group, item.id, isDelivery: false), arrived: now)
         pending.work = item.id
         submit(pending, to: replica)
     }

@@ -69,7 +69,7 @@ struct Admission {
 extension Engine {
     /// Takes a request made in this process; the answer comes with `token` in `EngineOutputs.localResponses`.
     public func request(_ request: Request, token: UInt64) {
-        admit(OpenRequest(request: request, origin: .local(token), hops: 0, arrived: now))
+        admit(OpenRequest(request: request, origin: .local(token), arrived: now))
     }
 
     /// Refuses early, while nothing has happened, rather than queue without bound.
@@ -124,7 +124,7 @@ extension Engine {
 struct OpenRequest {
     var request: Request
     var origin: Origin
-    var hops: UInt8
+    var hops: UInt8 = 0
     var arrived: Instant
     /// It has waited for something to be loaded.
     var wasParked = false

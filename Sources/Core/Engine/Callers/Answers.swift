@@ -87,7 +87,9 @@ extension Engine {
         switch origin.caller {
         case .none: return
         case .announcement: return announced(response)
-        case .comparison(let group, let member): return compared(group, member, response)
+        case .comparison(let group, let member):
+            replica(group)?.comparison.receive(response, from: member, now: now, settings)
+            return
         case .migration(let group): return migrationListed(group, response)
         case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)
         case .client(let client, let correlation):

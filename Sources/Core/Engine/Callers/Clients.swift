@@ -138,7 +138,7 @@ extension Engine {
             }
             admit(
                 OpenRequest(
-                    request: request, origin: .client(client, correlation: correlation), hops: 0, arrived: now))
+                    request: request, origin: .client(client, correlation: correlation), arrived: now))
         }
     }
 

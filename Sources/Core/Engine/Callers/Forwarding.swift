@@ -82,7 +82,7 @@ struct Forwarded {
     var origin: Origin
     var to: NodeID
     var group: GroupID
-    /// Kept because it may have crashed the process, if that is lost. A client with a session marks its retries after a
+    /// Kept because it may have crashed the process, if that is lost. A client with a session flags its retries after a
     /// loss itself.
     var request: Request
     /// Hops between nodes before this one.
@@ -143,7 +143,7 @@ extension Engine {
             Forwarded(
                 origin: pending.origin, to: target, group: group, request: pending.request, hops: pending.hops,
                 arrived: pending.arrived))
-        var request = crashGuard.marked(pending.request, now: now)
+        var request = crashGuard.flagged(pending.request, now: now)
         if let parent = request.traceparent {
             request = request.traced(by: traces?.startUntilAnswer("forward", of: pending) ?? parent)
         }
@@ -163,7 +163,7 @@ extension Engine {
     }
 
     /// Forwarded requests follow their shard if the other node is silent or leads it no more. A command keeps its
-    /// request id, so it takes effect once, no matter who answers first. It is marked as a retry after a loss, as the
+    /// request id, so it takes effect once, no matter who answers first. It is flagged as a retry after a loss, as the
     /// node may be silent because of it.
     ///
     /// The number of moves is limited: overloaded nodes must not pass all their requests around forever.

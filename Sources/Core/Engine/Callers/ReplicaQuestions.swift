@@ -10,7 +10,7 @@ extension Engine {
         if case .remake = inquiry.question, inquiry.node != node, pending.hops == 0, isFit(inquiry.node) {
             return forward(pending, to: inquiry.node, of: inquiry.group)
         }
-        guard inquiry.node == node, let replica = replica(inquiry.group), replica.transfers.installing == nil else {
+        guard inquiry.node == node, let replica = replica(inquiry.group), !replica.isInstalling else {
             return respond(to: pending.origin, .failed(.noReplica(inquiry, on: node)))
         }
         let committed = min(replica.raft.commit, replica.raft.durableIndex)

@@ -49,7 +49,7 @@ extension Engine {
     func dispatch(_ pending: OpenRequest, to group: GroupID, isLocal: Bool) {
         guard let replica = replica(group) else { return forward(pending, to: group) }
         if pending.work != nil, replica.servingTerm == nil { return respond(to: pending.origin, .failed(.moving)) }
-        if replica.transfers.installing != nil { return enqueue(pending, in: replica) }
+        if replica.isInstalling { return enqueue(pending, in: replica) }
         if isLocal, pending.request.needsCode ? mayServe(replica) : knowsForm(of: replica) {
             return askLocally(pending, replica)
         }
@@ -90,11 +90,7 @@ extension Engine {
     func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        var request = asked(command)
-        request.work = pending.work
-        if pending.trial == .none, mayHaveRun(Execution(command), in: replica, isLocal: false) {
-            request.isDoubtful = true
-        }
+        let request = screen(command, pending, replica)
         let span = command.traceparent.flatMap { traces?.start("decide", $0) }
         crashGuard.willRun(command)
         let submission = replica.shard!.submit(
@@ -122,15 +118,14 @@ extension Engine {
             } else {
                 replica.tally.counts.unchanged += 1
             }
-            respondOnceConfirmed(response(answer, in: replica), after: after, for: pending, in: replica)
+            let response = refusal(answer.outcome) ?? answered(answer.outcome.json, answer.revision, in: replica)
+            respondOnceConfirmed(response, after: after, for: pending, in: replica)
         case .done(let stored):
             replica.tally.counts.repeated += 1
             respond(to: pending.origin, committed(stored, in: replica))
         case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
         case .needs(let load): park(pending, load, replica)
-        case .mustBeTried:
-            pin(command.entity, in: replica)
-            crashGuard.test(.request(pending), Execution(command), isKnown: request.attempt == .afterLoss)
+        case .mustBeTried: test(pending, Execution(command), isKnown: request.attempt == .afterLoss, in: replica)
         case .reject(let failure):
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: command.entity, failure.message, replica) }
@@ -153,31 +148,11 @@ extension Engine {
         _ = propose(payload, in: replica)
     }
 
-    /// The command as the shard sees it.
-    func asked(_ command: EntityCommand) -> CommandRequest {
-        let wasRunning = crashGuard.wasRunning(Execution(command), command.request, now: now)
-        return CommandRequest(
-            entity: command.entity, name: command.name, payload: command.payload, request: command.request,
-            attempt: wasRunning ? .afterLoss : command.attempt, expectedRevision: command.expectedRevision,
-            caller: command.caller, traceparent: command.traceparent)
-    }
-
-    private func response(_ answer: Answer, in replica: Replica) -> Response {
-        refusal(answer.outcome) ?? answered(answer.outcome.json, answer.revision, in: replica)
-    }
-
     private func answered(_ value: [UInt8], _ revision: UInt64, in replica: Replica) -> Response {
         .answered(
             Answered(
                 group: replica.group, shard: replica.shardNumber, index: replica.applied, term: replica.raft.term,
                 revision: revision, value: value))
-    }
-
-    private func read(_ query: EntityQuery, on view: StateView, in replica: Replica) -> Reading {
-        query.name.isEmpty
-            ? replica.shard!.askState(entity: query.entity, on: view)
-            : replica.shard!.ask(
-                entity: query.entity, query: query.name, payload: query.payload, on: view)
     }
 
     private func askLocally(_ pending: OpenRequest, _ replica: Replica) {
@@ -190,23 +165,14 @@ extension Engine {
         ask(query, pending, replica, isLocal: true)
     }
 
-    /// Answers a query; first in a forked copy, if a process that had it was lost.
     private func ask(_ query: EntityQuery, _ pending: OpenRequest, _ replica: Replica, isLocal: Bool) {
         let view: StateView = isLocal ? .committed : .newest
-        let isKnown = crashGuard.wasRunning(Execution(query), now: now)
-        if pending.trial == .fatal || (isKnown && crashGuard.isRefused(Execution(query), now: now)) {
-            return respond(to: pending.origin, .failed(.fatalQuery))
-        }
-        let isKnownRisk = isKnown || query.attempt == .afterLoss
-        if pending.trial == .none, isKnownRisk || mayHaveRun(Execution(query), in: replica, isLocal: isLocal) {
-            if let load = replica.shard!.loadBeforeRead(of: query.entity, on: view) {
-                return park(pending, load, replica)
-            }
-            pin(query.entity, in: replica)
-            return crashGuard.test(.request(pending), Execution(query), isKnown: isKnownRisk)
-        }
+        guard screen(query, on: view, pending, replica) else { return }
         crashGuard.willRun(query)
-        let reading = read(query, on: view, in: replica)
+        let reading =
+            query.name.isEmpty
+            ? replica.shard!.askState(entity: query.entity, on: view)
+            : replica.shard!.ask(entity: query.entity, query: query.name, payload: query.payload, on: view)
         crashGuard.didRun()
         switch reading {
         case .answer(let answer, let after):
@@ -286,21 +252,13 @@ extension Engine {
         guard let replica = replica(group), replica.isShard else { return }
         precondition(requests.count == results.count, "\(requests.count) loads, \(results.count) results")
         for (request, result) in zip(requests, results) {
-            let load = Execution.load(replica.kind, request.entity)
-            // A quarantined entity is read again at each load, and may have crashed a process long ago.
-            let isKnownRisk = crashGuard.wasRunning(load, now: now) || result.state?.isSuspicious ?? false
-            if request.wantsState, isKnownRisk || mayHaveRun(load, in: replica, isLocal: true) {
-                crashGuard.test(
-                    .load(group, request, result, isCheckpoint: isCheckpoint), load, isKnown: isKnownRisk)
-            } else {
-                take(group, request, result, .none)
-            }
+            if screen(request, result, isCheckpoint: isCheckpoint, replica) { accept(group, request, result, .none) }
         }
         if isCheckpoint { checkpointLoaded(replica) }
     }
 
-    /// Takes in one loaded item; the requests that wait for it go on.
-    func take(_ group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ trial: Trial) {
+    /// Passes one loaded item to the shard; the requests that wait for it go on.
+    func accept(_ group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ trial: Trial) {
         guard let replica = replica(group), replica.isShard else { return }
         crashGuard.willLoad(request.entity, of: replica.kind)
         do throws(MalformedBytes) { try replica.shard!.loaded(request, result, isFatal: trial == .fatal) } catch {
@@ -308,7 +266,7 @@ extension Engine {
         }
         crashGuard.didRun()
         if request.isRebuild { remade(request, result, replica) }
-        // Before the next item is taken in: together they may need more room than there is.
+        // Before the next item is accepted: together they may need more room than there is.
         for pending in replica.callers.takeParked(request) { dispatch(pending) }
         if replica.migration.isUnderWay { migrationLoaded(request.entity, result, replica) }
     }

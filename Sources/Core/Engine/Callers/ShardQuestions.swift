@@ -136,8 +136,7 @@ extension Engine {
     func answerErasureProgress(_ index: LogIndex, _ pending: OpenRequest, _ replica: Replica) {
         var standing = ErasureProgress(clean: [], pending: [])
         for member in replica.raft.configuration.members {
-            let written = member == node ? replica.checkpoints.written : replica.checkpoints.held[member] ?? .zero
-            if written >= index {
+            if replica.checkpoints.written(on: member, seenFrom: node) >= index {
                 standing.clean.append(member)
             } else {
                 let isHere = member == node || isFit(member)

@@ -11,13 +11,17 @@ internal import HoldfastShards
 /// second of which ran nothing else. Without proof it is tried again, and then refused as *not committed* (hazard
 /// weak-evidence).
 ///
-/// Before it executes anything, the engine asks `wasRunning` and `mayHaveRun`, passes to `test` what needs a trial, and
-/// acts on the `Conclusion`. It brackets each execution with `willRun` and `didRun`, which leave its name in a file that
-/// the next process reads.
+/// The rest of the engine has three duties:
+/// - It calls `Engine.screen` before a command, query or load. What needs a trial comes back when `Engine.tried`
+///   concludes it.
+/// - It brackets each execution with `willRun` or `willLoad` and `didRun`, which leave its name in a file that the next
+///   process reads.
+/// - It reports peers as `lost` and `reached`, and exchanges `CrashNotice`s with them.
 final class CrashGuard {
     /// What was running in processes that ended: known for certain.
     @exclusivity(unchecked) var suspects = Suspects()
-    /// Processes that were lost and have not said yet what they were running.
+    /// The groups that keep entities in memory for trials.
+    var groupsWithPins: Set<GroupID> = []
     private var lost = LostProcesses()
     private var trials = Trials()
     /// Names each execution for the next process of this node.
@@ -30,29 +34,30 @@ final class CrashGuard {
 
     private struct Trials {
         /// To be tried together in one copy.
-        var waiting: [Trial] = []
+        var waiting: [Candidate] = []
         /// A copy ended in each of these: each is tried again, alone.
-        var repeated: [Trial] = []
-        var together: [Trial] = []
-        var alone: Trial?
+        var repeated: [Candidate] = []
+        var together: [Candidate] = []
+        var alone: Candidate?
         /// Loads for a checkpoint whose trial proved nothing; tried again later.
-        var postponed: [Trial] = []
+        var postponed: [Candidate] = []
         var resumesAt = Instant.zero
 
-        var all: [Trial] { waiting + repeated + together + (alone.map { [$0] } ?? []) }
+        var all: [Candidate] { waiting + repeated + together + (alone.map { [$0] } ?? []) }
     }
 
-    struct Trial {
+    /// An execution that waits for a trial, or is in one.
+    struct Candidate {
         var subject: Subject
         var execution: Execution
         /// Whether a lost process is known to have had it. Otherwise it only may have had it.
         var isKnown: Bool
         /// Trials of it alone that proved nothing.
-        fileprivate var attempts = 0
+        var attempts = 0
 
-        init(_ subject: Subject, _ execution: Execution, isKnown: Bool) {
-            (self.subject, self.execution, self.isKnown) = (subject, execution, isKnown)
-        }
+        var request: OpenRequest? { if case .request(let pending) = subject { pending } else { nil } }
+        /// The group whose checkpoint waits for this load.
+        var checkpoint: GroupID? { if case .load(let group, _, _, isCheckpoint: true) = subject { group } else { nil } }
     }
 
     enum Subject {
@@ -125,8 +130,8 @@ final class CrashGuard {
         return suspects.contains(.execution(execution()), now: now)
     }
 
-    /// The request for another node, marked as a retry after a loss if a process ended with it.
-    func marked(_ request: Request, now: Instant) -> Request {
+    /// The request for another node, flagged as a retry after a loss if a process ended with it.
+    func flagged(_ request: Request, now: Instant) -> Request {
         switch request {
         case .command(var command) where wasRunning(Execution(command), command.request, now: now):
             command.attempt = .afterLoss
@@ -154,7 +159,7 @@ final class CrashGuard {
     // MARK: Trials
 
     func test(_ subject: Subject, _ execution: Execution, isKnown: Bool) {
-        trials.waiting.append(Trial(subject, execution, isKnown: isKnown))
+        trials.waiting.append(Candidate(subject: subject, execution: execution, isKnown: isKnown))
     }
 
     /// The copies to fork now.
@@ -172,7 +177,7 @@ final class CrashGuard {
         return runs
     }
 
-    func trial(_ number: Int, of run: TrialRun) -> Trial? {
+    func candidate(_ number: Int, of run: TrialRun) -> Candidate? {
         if run.isAlone { return number == 0 ? trials.alone : nil }
         return trials.together.indices.contains(number) ? trials.together[number] : nil
     }
@@ -180,72 +185,68 @@ final class CrashGuard {
     /// A copy has ended. Calls `act` with each subject that is decided now.
     ///
     /// - Returns: groups whose checkpoints waited for one of the loads.
-    func ended(_ run: TrialRun, _ end: TrialEnd, now: Instant, act: (Trial, Conclusion) -> Void) -> [GroupID] {
+    func ended(_ run: TrialRun, _ end: TrialEnd, now: Instant, act: (Candidate, Conclusion) -> Void) -> [GroupID] {
         let tried = run.isAlone ? trials.alone.map { [$0] } ?? [] : trials.together
         if run.isAlone { trials.alone = nil } else { trials.together = [] }
         switch end {
         case .survived:
-            for trial in tried { conclude(trial, isHarmless: true, now, act) }
+            for candidate in tried { conclude(candidate, isHarmless: true, now, act) }
         case .impossible:
-            // A command that is only marked as a retry has a waiting caller, and most of them are harmless.
-            for trial in tried {
-                conclude(trial, isHarmless: !suspects.contains(.execution(trial.execution), now: now), now, act)
+            // A command that is only flagged as a retry has a waiting caller, and most of them are harmless.
+            for candidate in tried {
+                conclude(candidate, isHarmless: !suspects.contains(.execution(candidate.execution), now: now), now, act)
             }
         case .ended(let survivors, let isProof):
             precondition((0...tried.count).contains(survivors), "\(survivors) of \(tried.count) executions survived")
             if survivors + 1 < tried.count { trials.waiting.insert(contentsOf: tried[(survivors + 1)...], at: 0) }
-            for trial in tried.prefix(survivors) { conclude(trial, isHarmless: true, now, act) }
+            for candidate in tried.prefix(survivors) { conclude(candidate, isHarmless: true, now, act) }
             guard survivors < tried.count else { break }
             let isProof = isProof || broken.contains(.condemnWithoutProof)
             crashed(tried[survivors], isProof: isProof, wasAlone: run.isAlone, now, act)
         }
-        let groups = tried.compactMap {
-            if case .load(let group, _, _, isCheckpoint: true) = $0.subject { group } else { nil }
-        }
-        return Set(groups).sorted()
+        return Set(tried.compactMap(\.checkpoint)).sorted()
     }
 
     /// A copy ended while it ran this.
     private func crashed(
-        _ trial: Trial, isProof: Bool, wasAlone: Bool, _ now: Instant, _ act: (Trial, Conclusion) -> Void
+        _ candidate: Candidate, isProof: Bool, wasAlone: Bool, _ now: Instant, _ act: (Candidate, Conclusion) -> Void
     ) {
-        guard wasAlone else { return trials.repeated.append(trial) }
+        guard wasAlone else { return trials.repeated.append(candidate) }
         if isProof {
-            let alike = takeRequests(like: trial.subject)
-            suspects.insert(.execution(trial.execution), now: now, isProven: trial.execution.step == .query)
-            recorder?.remember(trial.execution.digest)
-            return act(trial, .crashes(alike: alike))
+            let alike = takeRequests(like: candidate.subject)
+            suspects.insert(.execution(candidate.execution), now: now, isProven: candidate.execution.step == .query)
+            recorder?.remember(candidate.execution.digest)
+            return act(candidate, .crashes(alike: alike))
         }
-        var trial = trial
-        trial.attempts += 1
-        guard trial.attempts >= Self.attemptsMax else { return trials.repeated.append(trial) }
-        conclude(trial, isHarmless: !trial.isKnown, now, act)
+        var candidate = candidate
+        candidate.attempts += 1
+        guard candidate.attempts >= Self.attemptsMax else { return trials.repeated.append(candidate) }
+        conclude(candidate, isHarmless: !candidate.isKnown, now, act)
     }
 
-    private func conclude(_ trial: Trial, isHarmless: Bool, _ now: Instant, _ act: (Trial, Conclusion) -> Void) {
+    private func conclude(
+        _ candidate: Candidate, isHarmless: Bool, _ now: Instant, _ act: (Candidate, Conclusion) -> Void
+    ) {
         guard isHarmless else {
-            act(trial, .unclear)
-            guard case .load(_, _, _, isCheckpoint: true) = trial.subject else { return }
+            act(candidate, .unclear)
+            guard candidate.checkpoint != nil else { return }
             if trials.postponed.isEmpty { trials.resumesAt = now + Self.postponement }
-            return trials.postponed.append(Trial(trial.subject, trial.execution, isKnown: trial.isKnown))
+            return trials.postponed.append(
+                Candidate(subject: candidate.subject, execution: candidate.execution, isKnown: candidate.isKnown))
         }
-        suspects.remove(.execution(trial.execution))
-        lost.noteHarmless(trial.execution)
-        if case .request(let pending) = trial.subject, case .command(let command) = pending.request,
-            let request = command.request
-        {
-            suspects.remove(.request(request))
+        suspects.remove(.execution(candidate.execution))
+        lost.noteHarmless(candidate.execution)
+        if case .command(let command) = candidate.request?.request, let id = command.request {
+            suspects.remove(.request(id))
         }
-        act(trial, .harmless)
+        act(candidate, .harmless)
     }
 
     private func takeRequests(like subject: Subject) -> [OpenRequest] {
         guard case .request(let pending) = subject else { return [] }
         var alike: [OpenRequest] = []
-        func isAlike(_ trial: Trial) -> Bool {
-            guard case .request(let other) = trial.subject, other.request.isSame(as: pending.request) else {
-                return false
-            }
+        func isAlike(_ candidate: Candidate) -> Bool {
+            guard let other = candidate.request, other.request.isSame(as: pending.request) else { return false }
             alike.append(other)
             return true
         }
@@ -256,29 +257,22 @@ final class CrashGuard {
 
     /// Whether loads for a group's checkpoint are still being tried.
     func isTryingLoads(of group: GroupID) -> Bool {
-        (trials.all + trials.postponed).contains {
-            if case .load(group, _, _, isCheckpoint: true) = $0.subject { true } else { false }
-        }
+        (trials.all + trials.postponed).contains { $0.checkpoint == group }
     }
 
     /// Requests whose trial has not ended.
-    var requests: [OpenRequest] {
-        trials.all.compactMap { if case .request(let pending) = $0.subject { pending } else { nil } }
-    }
+    var requests: [OpenRequest] { trials.all.compactMap(\.request) }
 
-    /// Time has passed.
-    ///
     /// - Returns: requests that arrived before `oldest` and still wait for a trial.
     func tick(now: Instant, oldest: Instant) -> [OpenRequest] {
         var expired: [OpenRequest] = []
-        trials.waiting.removeAll { trial in
-            guard case .request(let pending) = trial.subject, pending.arrived < oldest else { return false }
+        trials.waiting.removeAll { candidate in
+            guard let pending = candidate.request, pending.arrived < oldest else { return false }
             expired.append(pending)
             return true
         }
         if !trials.postponed.isEmpty, trials.resumesAt <= now {
-            trials.waiting += trials.postponed
-            trials.postponed = []
+            trials.waiting += exchange(&trials.postponed, with: [])
         }
         suspects.forget(now: now)
         lost.forget(now: now)
@@ -305,10 +299,10 @@ final class CrashGuard {
     }
 
     /// The node can be reached again. The same start means that its process was never away. A later start must still
-    /// say what the lost process was executing.
+    /// report what the lost process was executing.
     func reached(_ peer: NodeID, start: UInt64) { lost.reached(peer, start: start) }
 
-    /// What to tell a node on a new connection.
+    /// What to send a node on a new connection.
     func introduction(now: Instant) -> [CrashNotice] {
         let last = lastExecution?.execution
         // A restarted process has forgotten what its predecessor knew.
@@ -326,10 +320,9 @@ final class CrashGuard {
         case .leaving: leaving.insert(peer)
         }
     }
-
 }
 
-/// What nodes tell each other about executions that crash processes.
+/// What nodes send each other about executions that crash processes.
 enum CrashNotice: Hashable {
     /// This process is new, and its predecessor was executing this when it ended.
     case started(last: Execution?)
@@ -407,7 +400,7 @@ struct Suspects {
 
     /// It is harmless.
     mutating func remove(_ key: Key) {
-        // Its place in `order` is removed when it reaches the front.
+        // Its slot in `order` is removed when it reaches the front.
         entries[key] = nil
         if case .execution(let execution) = key, !remembered.isEmpty { remembered.remove(execution.digest) }
     }
@@ -415,7 +408,7 @@ struct Suspects {
 
 /// Processes that were lost and may have been executing something that this node does not know.
 ///
-/// Until such a process is back and says what it executed, or for ten minutes, each execution that it may have had is
+/// Until such a process is back and reports what it executed, or for ten minutes, each execution that it may have had is
 /// tried once.
 private struct LostProcesses {
     private static let memory: Span = .seconds(600)

@@ -99,7 +99,7 @@ public enum TrialEnd: Hashable, Sendable {
     /// This many executions returned; the next one did not.
     ///
     /// - Parameter isProof: a trap in that execution's code, or its use of too much processor time, ended the copy. Any
-    ///   other end (killed from outside, stuck without using the processor, an exit) says nothing about the execution.
+    ///   other end (killed from outside, stuck without using the processor, an exit) proves nothing about the execution.
     case ended(after: Int, isProof: Bool)
     /// The system cannot fork this process now.
     case impossible
@@ -107,6 +107,74 @@ public enum TrialEnd: Hashable, Sendable {
 
 /// Acts on what `CrashGuard` decides.
 extension Engine {
+    // MARK: Before an execution
+
+    /// The command for the shard, which knows its earlier attempts and decides whether it needs a trial.
+    @inline(__always)
+    func screen(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) -> CommandRequest {
+        var request = shardRequest(command, work: pending.work)
+        if pending.trial == .none, mayHaveRun(Execution(command), in: replica, isLocal: false) {
+            request.isDoubtful = true
+        }
+        return request
+    }
+
+    private func shardRequest(_ command: EntityCommand, work: UInt64?) -> CommandRequest {
+        let wasRunning = crashGuard.wasRunning(Execution(command), command.request, now: now)
+        var request = CommandRequest(
+            entity: command.entity, name: command.name, payload: command.payload, request: command.request,
+            attempt: wasRunning ? .afterLoss : command.attempt, expectedRevision: command.expectedRevision,
+            caller: command.caller, traceparent: command.traceparent)
+        request.work = work
+        return request
+    }
+
+    /// Whether the query may run now. If not, it has been refused or waits for its trial.
+    @inline(__always)
+    func screen(_ query: EntityQuery, on view: StateView, _ pending: OpenRequest, _ replica: Replica) -> Bool {
+        let wasRunning = crashGuard.wasRunning(Execution(query), now: now)
+        if pending.trial == .fatal || (wasRunning && crashGuard.isRefused(Execution(query), now: now)) {
+            respond(to: pending.origin, .failed(.fatalQuery))
+            return false
+        }
+        let isKnown = wasRunning || query.attempt == .afterLoss
+        guard pending.trial == .none, isKnown || mayHaveRun(Execution(query), in: replica, isLocal: view == .committed)
+        else { return true }
+        if let load = replica.shard!.loadBeforeRead(of: query.entity, on: view) {
+            park(pending, load, replica)
+        } else {
+            test(pending, Execution(query), isKnown: isKnown, in: replica)
+        }
+        return false
+    }
+
+    /// Whether the loaded state may be decoded now. If not, it waits for its trial.
+    func screen(_ request: LoadRequest, _ result: LoadResult, isCheckpoint: Bool, _ replica: Replica) -> Bool {
+        let load = Execution.load(replica.kind, request.entity)
+        // A quarantined entity is read again at each load, and may have crashed a process long ago.
+        let isKnown = crashGuard.wasRunning(load, now: now) || result.state?.isSuspicious ?? false
+        guard request.wantsState, isKnown || mayHaveRun(load, in: replica, isLocal: true) else { return true }
+        crashGuard.test(.load(replica.group, request, result, isCheckpoint: isCheckpoint), load, isKnown: isKnown)
+        return false
+    }
+
+    // MARK: Trials
+
+    /// Its entity stays in memory until the trial, which proves nothing without the state.
+    func test(_ pending: OpenRequest, _ execution: Execution, isKnown: Bool, in replica: Replica) {
+        replica.shard!.pin(execution.entity)
+        crashGuard.groupsWithPins.insert(replica.group)
+        crashGuard.test(.request(pending), execution, isKnown: isKnown)
+    }
+
+    func unpinTested() {
+        guard !crashGuard.groupsWithPins.isEmpty else { return }
+        let waiting = Set(crashGuard.requests.compactMap { $0.request.subject?.entity })
+        crashGuard.groupsWithPins = crashGuard.groupsWithPins.filter {
+            replica($0)?.shard?.unpin(except: waiting) ?? false
+        }
+    }
+
     func gatherTrials() {
         let runs = crashGuard.nextRuns()
         guard !runs.isEmpty else { return }
@@ -116,15 +184,12 @@ extension Engine {
 
     /// Runs an execution of a trial and drops the result. Call it in a forked copy only: it may not return.
     public func dryRun(_ number: Int, of run: TrialRun) {
-        switch crashGuard.trial(number, of: run)?.subject {
+        switch crashGuard.candidate(number, of: run)?.subject {
         case nil: return
         case .request(let pending):
             guard let replica = replica(keeping: pending.request) else { return }
             switch pending.request {
-            case .command(let command):
-                var request = asked(command)
-                request.work = pending.work
-                replica.shard?.dryRun(request)
+            case .command(let command): replica.shard?.dryRun(shardRequest(command, work: pending.work))
             case .query(let query):
                 replica.shard?.dryRun(
                     entity: query.entity, query: query.name, payload: query.payload,
@@ -137,16 +202,16 @@ extension Engine {
 
     /// The execution that `dryRun` runs.
     public func execution(_ number: Int, of run: TrialRun) -> Execution? {
-        crashGuard.trial(number, of: run)?.execution
+        crashGuard.candidate(number, of: run)?.execution
     }
 
     /// A forked copy has ended.
     public func tried(_ run: TrialRun, _ end: TrialEnd) {
-        let checkpoints = crashGuard.ended(run, end, now: now) { trial, conclusion in
-            switch trial.subject {
-            case .request(let pending): act(on: pending, trial.execution, conclusion)
+        let checkpoints = crashGuard.ended(run, end, now: now) { candidate, conclusion in
+            switch candidate.subject {
+            case .request(let pending): act(on: pending, candidate.execution, conclusion)
             case .load(let group, let request, let result, _):
-                act(on: group, request, result, trial.execution, conclusion)
+                act(on: group, request, result, candidate.execution, conclusion)
             }
         }
         // Once for each group, after all of them are settled: a checkpoint needs all of its loads.
@@ -180,7 +245,7 @@ extension Engine {
         _ conclusion: CrashGuard.Conclusion
     ) {
         switch conclusion {
-        case .harmless: take(group, request, result, .survived)
+        case .harmless: accept(group, request, result, .survived)
         case .unclear:
             for pending in replica(group)?.callers.takeParked(request) ?? [] {
                 respond(to: pending.origin, .failed(.untried))
@@ -188,7 +253,7 @@ extension Engine {
         case .crashes:
             broadcast(.crashNotice(.suspect(execution)))
             notice("quarantines an entity whose state crashes the process that loads it", group: group)
-            take(group, request, result, .fatal)
+            accept(group, request, result, .fatal)
         }
     }
 
@@ -204,7 +269,7 @@ extension Engine {
 
     /// Whether a lost process may have been executing this, as far as this node knows.
     @inline(__always)
-    func mayHaveRun(_ execution: @autoclosure () -> Execution, in replica: Replica, isLocal: Bool) -> Bool {
+    private func mayHaveRun(_ execution: @autoclosure () -> Execution, in replica: Replica, isLocal: Bool) -> Bool {
         if isLocal { return crashGuard.mayHaveRun(execution(), at: nil) }
         return replica.formerOwner.lost.map { crashGuard.mayHaveRun(execution(), at: $0) } ?? false
     }

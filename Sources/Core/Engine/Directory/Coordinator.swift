@@ -245,7 +245,7 @@ extension Engine {
     }
 
     private var ownRequest: OpenRequest {
-        OpenRequest(request: .cluster(.status), origin: .none, hops: 0, arrived: now)
+        OpenRequest(request: .cluster(.status), origin: .none, arrived: now)
     }
 
     func clusterReport() -> ClusterReport {

@@ -220,7 +220,7 @@ extension Engine {
             "migrates the cluster from the format of release 0.1",
             detail: "nodes of 0.1 are refused afterwards. If this line repeats, upgrade the other nodes")
         let command = DirectoryMachine.encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.oldest))
-        dispatch(OpenRequest(request: .cluster(.directory(command)), origin: .none, hops: 0, arrived: now))
+        dispatch(OpenRequest(request: .cluster(.directory(command)), origin: .none, arrived: now))
     }
 
     // MARK: Documents

@@ -82,7 +82,7 @@ extension Engine {
         guard let replica = directoryReplica, let body = try? JSON.encode(refounding(item.command, replica)) else {
             return
         }
-        let pending = OpenRequest(request: .cluster(.directory(body)), origin: .announcement, hops: 0, arrived: now)
+        let pending = OpenRequest(request: .cluster(.directory(body)), origin: .announcement, arrived: now)
         if replica.raft.leader != nil {
             membership.announcement!.sent = now
             dispatch(pending)

@@ -206,7 +206,7 @@ extension Engine {
             if case .peer(peer, _) = read.origin.caller { true } else { false }
         }
         for replica in replicas {
-            abandonSending(of: replica, to: peer)
+            abandonTransfer(of: replica, to: peer)
             step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
         }
     }

@@ -4,18 +4,213 @@ public import HoldfastPrimitives
 public import HoldfastRaft
 public import HoldfastShards
 
-/// A replica's checkpoints on their way to followers, and the one that it gets itself.
-struct CheckpointTransfers {
-    fileprivate var sendings: [NodeID: CheckpointSending] = [:]
-    fileprivate var staging: CheckpointStaging?
-    /// One that was installed and is not yet durable: until then the journal has the state of another log.
-    fileprivate(set) var installing: LogIndex?
+/// Decides which pieces of a checkpoint a leader sends to followers whose next entry is trimmed (hazard snapshot).
+struct CheckpointSender {
+    private struct Transfer {
+        var point: SnapshotPoint
+        var bytes: [UInt8]
+        var digest: UInt64
+        var sent = 0
+        var acknowledged = 0
+        var lastProgress: Instant
+    }
 
-    var isSending: Bool { !sendings.isEmpty }
+    enum Progress: Equatable {
+        case windowMoved
+        /// The follower has stored everything, and waits for Raft's offer.
+        case complete(SnapshotPoint)
+    }
+
+    private var transfers: [NodeID: Transfer] = [:]
+
+    var isSending: Bool { !transfers.isEmpty }
+    var followers: [NodeID] { transfers.keys.sorted() }
+
+    mutating func begin(_ point: SnapshotPoint, _ bytes: [UInt8], digest: UInt64, to peer: NodeID, now: Instant) {
+        transfers[peer] = Transfer(point: point, bytes: bytes, digest: digest, lastProgress: now)
+    }
+
+    /// Nil when the window is full. The follower's acknowledgements move it, so no queue grows.
+    mutating func nextPiece(
+        for peer: NodeID, isThrottled: Bool, now: Instant, _ settings: EngineSettings
+    ) -> CheckpointPiece? {
+        guard let transfer = transfers[peer], transfer.sent < transfer.bytes.count,
+            transfer.sent - transfer.acknowledged < settings.checkpointWindowBytes
+        else { return nil }
+        guard !isThrottled else {
+            // The follower owes no answer, so the transfer is not stale.
+            if transfer.sent == transfer.acknowledged { transfers[peer]!.lastProgress = now }
+            return nil
+        }
+        let end = min(transfer.bytes.count, transfer.sent + settings.checkpointPieceBytes)
+        transfers[peer]!.sent = end
+        return CheckpointPiece(
+            index: transfer.point.index, term: transfer.point.term, digest: transfer.digest,
+            total: UInt64(transfer.bytes.count), offset: UInt64(transfer.sent),
+            bytes: Array(transfer.bytes[transfer.sent..<end]))
+    }
+
+    mutating func acknowledge(_ bytes: UInt64, of index: LogIndex, from peer: NodeID, now: Instant) -> Progress? {
+        guard let transfer = transfers[peer], transfer.point.index == index, let count = Int(exactly: bytes),
+            (transfer.acknowledged...transfer.bytes.count).contains(count)
+        else { return nil }
+        transfers[peer]!.lastProgress = now
+        // The follower repeats its count while it stores the checkpoint.
+        guard count > transfer.acknowledged else { return nil }
+        transfers[peer]!.acknowledged = count
+        // It may already have pieces of an earlier attempt.
+        transfers[peer]!.sent = max(transfer.sent, count)
+        guard count == transfer.bytes.count else { return .windowMoved }
+        transfers[peer] = nil
+        return .complete(transfer.point)
+    }
+
+    /// Pieces may be lost with a connection.
+    func isStale(_ peer: NodeID, now: Instant, _ settings: EngineSettings) -> Bool {
+        transfers[peer].map { now - $0.lastProgress > settings.checkpointPatience } ?? false
+    }
+
+    /// - Returns: whether a transfer was under way.
+    mutating func abandon(_ peer: NodeID) -> Bool { transfers.removeValue(forKey: peer) != nil }
 }
 
-/// A checkpoint in place of trimmed entries: read from the leader's journal, sent on the bulk stream so that heartbeats
-/// do not wait, and stored by the follower in parts that stay invisible until the last one (hazard snapshot).
+/// Decides what a follower does with a leader's checkpoint: it collects the pieces, has them verified, and stores them
+/// in parts that stay invisible until the installation.
+struct CheckpointReceiver {
+    enum Action {
+        case acknowledge(LogIndex, bytes: UInt64, to: NodeID)
+        /// Answered by `verified`.
+        case verify([UInt8], digest: UInt64)
+        /// Answered by `storeNextPart`, once the part is durable.
+        case store(ShardCheckpoint, digest: UInt64)
+        case discardParts
+        case reportDamage(from: NodeID)
+    }
+
+    private struct Transfer {
+        enum Stage { case receiving, verifying, storing, stored }
+
+        var leader: NodeID
+        var index: LogIndex
+        var term: Term
+        var digest: UInt64
+        var total: Int
+        var stage = Stage.receiving
+        var received = 0
+        /// Empty once they are being verified.
+        var bytes: [UInt8] = []
+        /// Set once it is verified.
+        var state: ShardCheckpoint?
+        /// Rows that are already in the journal.
+        var stored = (entities: 0, keys: 0, work: 0)
+
+        var hasParts: Bool { stored != (0, 0, 0) }
+
+        /// The last byte is acknowledged only once everything is stored, as the leader then makes its offer.
+        var acknowledgement: Action {
+            .acknowledge(index, bytes: UInt64(stage == .stored ? total : min(received, max(0, total - 1))), to: leader)
+        }
+    }
+
+    private var transfer: Transfer?
+    /// One that was installed and is not yet durable: until then the journal has the state of another log.
+    private(set) var installing: LogIndex?
+
+    mutating func receive(_ piece: CheckpointPiece, from peer: NodeID, commit: LogIndex) -> [Action] {
+        guard let total = Int(exactly: piece.total), piece.bytes.count <= total, piece.offset <= piece.total else {
+            return []
+        }
+        var actions: [Action] = []
+        guard piece.index > commit else {
+            if let index = transfer?.index, index <= commit { actions = abandon() }
+            // This replica already has these entries, and the leader does not know. Acknowledge everything, so that the
+            // leader makes its offer, which the group then answers with its own position.
+            return actions + [.acknowledge(piece.index, bytes: piece.offset + UInt64(piece.bytes.count), to: peer)]
+        }
+        let id = (peer, piece.index, piece.term, piece.digest, total)
+        if transfer.map({ ($0.leader, $0.index, $0.term, $0.digest, $0.total) != id }) ?? true {
+            // Pieces of two leaders' checkpoints are never mixed: the newest transfer wins.
+            guard piece.offset == 0 else { return [] }
+            actions = abandon()
+            transfer = Transfer(leader: peer, index: piece.index, term: piece.term, digest: piece.digest, total: total)
+        }
+        let end = transfer!.received + piece.bytes.count
+        if transfer!.stage == .receiving, piece.offset == UInt64(transfer!.received), end <= total {
+            transfer!.bytes += piece.bytes
+            transfer!.received = end
+            if end == total {
+                transfer!.stage = .verifying
+                actions.append(.verify(exchange(&transfer!.bytes, with: []), digest: piece.digest))
+            }
+        }
+        return actions + [transfer!.acknowledgement]
+    }
+
+    /// - Parameter state: nil if it is damaged.
+    mutating func verified(_ state: ShardCheckpoint?, digest: UInt64, rowsMax: Int) -> [Action] {
+        guard transfer?.digest == digest, transfer?.stage == .verifying else { return [] }
+        guard let state, state.index == transfer?.index, state.term == transfer?.term else { return refuse() }
+        transfer!.stage = .storing
+        transfer!.state = state
+        return storeNextPart(digest: digest, rowsMax: rowsMax)
+    }
+
+    /// The last part is not stored here, but with the installation.
+    mutating func storeNextPart(digest: UInt64, rowsMax: Int) -> [Action] {
+        guard transfer?.digest == digest, transfer?.stage == .storing, let state = transfer?.state else { return [] }
+        let stored = transfer!.stored
+        let (entities, keys) = (state.entities[stored.entities...], state.keys[stored.keys...])
+        let work = state.work[stored.work...]
+        guard entities.count + keys.count + work.count > rowsMax else {
+            transfer!.state!.entities = Array(entities)
+            transfer!.state!.keys = Array(keys)
+            transfer!.state!.work = Array(work)
+            transfer!.stage = .stored
+            return [transfer!.acknowledgement]
+        }
+        var part = ShardCheckpoint(
+            index: state.index, term: state.term, checksum: state.checksum, forgottenOpened: state.forgottenOpened,
+            keysForgottenThrough: state.keysForgottenThrough, meta: [])
+        part.entities = Array(entities.prefix(rowsMax))
+        part.keys = Array(keys.prefix(rowsMax - part.entities.count))
+        part.work = Array(work.prefix(rowsMax - part.entities.count - part.keys.count))
+        let preparation: [Action] = transfer!.hasParts ? [] : [.discardParts]
+        transfer!.stored.entities += part.entities.count
+        transfer!.stored.keys += part.keys.count
+        transfer!.stored.work += part.work.count
+        return preparation + [.store(part, digest: digest), transfer!.acknowledgement]
+    }
+
+    /// Whether Raft may get an offer: the whole checkpoint is here and has the right checksum.
+    mutating func check(offer point: SnapshotPoint) -> (isComplete: Bool, actions: [Action]) {
+        guard transfer?.index == point.index, transfer?.term == point.term, transfer?.stage == .stored else {
+            return (false, [])
+        }
+        return transfer?.state?.checksum == point.checksum ? (true, []) : (false, refuse())
+    }
+
+    /// - Returns: what is not stored yet; nil if that checkpoint is not here.
+    mutating func beginInstallation(at index: LogIndex) -> ShardCheckpoint? {
+        guard let state = transfer?.state, state.index == index else { return nil }
+        (transfer, installing) = (nil, index)
+        return state
+    }
+
+    /// - Returns: false if a later checkpoint is being installed.
+    mutating func endInstallation(at index: LogIndex) -> Bool {
+        guard installing == index else { return false }
+        installing = nil
+        return true
+    }
+
+    private mutating func refuse() -> [Action] {
+        let report = Action.reportDamage(from: transfer!.leader)
+        return [report] + abandon()
+    }
+
+    private mutating func abandon() -> [Action] { transfer.take()?.hasParts == true ? [.discardParts] : [] }
+}
+
 extension Engine {
     // MARK: The leader
 
@@ -30,203 +225,106 @@ extension Engine {
         }
         notice("sends its checkpoint", group: group, node: peer)
         keepActive(replica)
-        replica.transfers.sendings[peer] = CheckpointSending(
-            point: found.point, bytes: found.bytes, digest: found.digest, lastProgress: now)
+        replica.sender.begin(found.point, found.bytes, digest: found.digest, to: peer, now: now)
         sendPieces(of: replica, to: peer)
     }
 
-    /// Sends as much as the window allows. The receiver's acknowledgements move it, so no queue grows.
+    /// On the bulk stream, so that heartbeats do not wait.
     private func sendPieces(of replica: Replica, to peer: NodeID) {
-        guard var sending = replica.transfers.sendings[peer] else { return }
-        while sending.sent < sending.bytes.count, sending.sent - sending.received < settings.checkpointWindowBytes {
-            let end = min(sending.bytes.count, sending.sent + settings.checkpointPieceBytes)
-            if replica.isCopied(to: peer) {
-                guard !copyBudget.isSpent else {
-                    // The follower owes no answer, so the transfer is not stale.
-                    if sending.sent == sending.received { sending.lastProgress = now }
-                    break
-                }
-                copyBudget.spend(end - sending.sent)
-            }
-            let piece = CheckpointPiece(
-                index: sending.point.index, term: sending.point.term, digest: sending.digest,
-                total: UInt64(sending.bytes.count), offset: UInt64(sending.sent),
-                bytes: Array(sending.bytes[sending.sent..<end]))
+        let isCopy = replica.isCopied(to: peer)
+        while let piece = replica.sender.nextPiece(
+            for: peer, isThrottled: isCopy && copyBudget.isSpent, now: now, settings)
+        {
+            if isCopy { copyBudget.spend(piece.bytes.count) }
             post(.checkpointPiece(replica.group, piece), to: peer, isBulk: true)
-            sending.sent = end
         }
-        replica.transfers.sendings[peer] = sending
     }
 
     func checkpointProgressed(_ group: GroupID, at peer: NodeID, index: LogIndex, bytes: UInt64) {
-        guard let replica = replica(group), let sending = replica.transfers.sendings[peer],
-            sending.point.index == index,
-            let received = Int(exactly: bytes), received <= sending.bytes.count, received >= sending.received
+        guard let replica = replica(group),
+            let progress = replica.sender.acknowledge(bytes, of: index, from: peer, now: now)
         else { return }
-        guard received > sending.received else {
-            // All pieces have arrived, and the follower is storing them.
-            replica.transfers.sendings[peer]!.lastProgress = now
-            return
-        }
-        replica.transfers.sendings[peer]!.received = received
-        // The follower may already have pieces of an earlier attempt.
-        replica.transfers.sendings[peer]!.sent = max(sending.sent, received)
-        replica.transfers.sendings[peer]!.lastProgress = now
-        guard received == sending.bytes.count else { return sendPieces(of: replica, to: peer) }
-        replica.transfers.sendings[peer] = nil
-        guard let offer = replica.raft.snapshotOffer(at: sending.point) else {
-            return replica.raft.snapshotFailed(to: peer)
-        }
+        guard case .complete(let point) = progress else { return sendPieces(of: replica, to: peer) }
+        guard let offer = replica.raft.snapshotOffer(at: point) else { return replica.raft.snapshotFailed(to: peer) }
         send(offer, of: group, to: peer, isBulk: true)
-        replica.raft.snapshotSent(to: peer, point: sending.point)
+        replica.raft.snapshotSent(to: peer, point: point)
     }
 
-    /// Sends what waited for `CopyBudget`. Gives up if pieces were lost with a connection, or this node leads no more:
-    /// the group asks again if it must.
-    func advanceSendings() {
-        for replica in activeReplicas where replica.transfers.isSending {
-            for peer in replica.transfers.sendings.keys.sorted() {
-                let isStale = now - replica.transfers.sendings[peer]!.lastProgress > settings.checkpointPatience
-                if isStale || replica.raft.role != .leader { abandonSending(of: replica, to: peer) }
+    /// Sends what waited for `CopyBudget`. After an abandoned transfer, the group asks again if it must.
+    func advanceTransfers() {
+        for replica in activeReplicas where replica.sender.isSending {
+            for peer in replica.sender.followers {
+                let isStale = replica.sender.isStale(peer, now: now, settings)
+                if isStale || replica.raft.role != .leader { abandonTransfer(of: replica, to: peer) }
                 sendPieces(of: replica, to: peer)
             }
         }
     }
 
-    func abandonSending(of replica: Replica, to peer: NodeID) {
-        guard replica.transfers.sendings.removeValue(forKey: peer) != nil else { return }
-        replica.raft.snapshotFailed(to: peer)
+    func abandonTransfer(of replica: Replica, to peer: NodeID) {
+        if replica.sender.abandon(peer) { replica.raft.snapshotFailed(to: peer) }
     }
 
     // MARK: The follower
 
     func received(_ piece: CheckpointPiece, of group: GroupID, from peer: NodeID) {
-        guard let replica = replica(group), let total = Int(exactly: piece.total), piece.bytes.count <= total,
-            piece.offset <= piece.total
-        else { return }
-        guard piece.index > replica.raft.commit else {
-            if let staging = replica.transfers.staging, staging.index <= replica.raft.commit {
-                abandonStaging(of: replica)
-            }
-            // This replica already has these entries, and the leader does not know. Acknowledge everything, so that the
-            // leader makes its offer, which the group then answers with its own position.
-            let through = piece.offset + UInt64(piece.bytes.count)
-            return post(.checkpointProgress(group, index: piece.index, bytes: through), to: peer)
-        }
-        if replica.transfers.staging?.isOf(piece, from: peer) != true {
-            // Pieces of two leaders' checkpoints are never mixed: the newest transfer wins.
-            guard piece.offset == 0 else { return }
-            abandonStaging(of: replica)
-            replica.transfers.staging = CheckpointStaging(
-                from: peer, index: piece.index, term: piece.term, digest: piece.digest, total: total)
-        }
-        if let bytes = replica.transfers.staging!.add(piece) {
-            let isTrusted = settings.broken.contains(.installUnverified)
-            outputs.checkpointArrivals.append(
-                CheckpointArrival(group: group, digest: piece.digest, bytes: bytes, isTrusted: isTrusted))
-        }
-        acknowledgePieces(of: replica)
-    }
-
-    /// The last byte is acknowledged only once everything is verified and stored, as the leader then makes its offer.
-    private func acknowledgePieces(of replica: Replica) {
-        guard let staging = replica.transfers.staging else { return }
-        let bytes = staging.stage == .stored ? staging.total : min(staging.received, max(0, staging.total - 1))
-        post(.checkpointProgress(replica.group, index: staging.index, bytes: UInt64(bytes)), to: staging.from)
+        guard let replica = replica(group) else { return }
+        perform(replica.receiver.receive(piece, from: peer, commit: replica.raft.commit), in: group)
     }
 
     /// The answer to `EngineOutputs.checkpointArrivals`.
     ///
     /// - Parameter state: the result of `CheckpointArrival.verified()`.
     public func checkpointVerified(_ group: GroupID, digest: UInt64, _ state: ShardCheckpoint?) {
-        guard let replica = replica(group), let staging = replica.transfers.staging, staging.digest == digest,
-            staging.stage == .verifying
-        else { return }
-        guard let state, state.index == staging.index, state.term == staging.term,
-            replica.directory == nil || DirectoryMachine(checkpoint: state) != nil
-        else { return refuseCheckpoint(of: replica) }
-        replica.transfers.staging!.stage = .storing
-        replica.transfers.staging!.state = state
-        storePart(of: replica)
-    }
-
-    private func refuseCheckpoint(of replica: Replica) {
-        notice("received a checkpoint that is damaged", group: replica.group, node: replica.transfers.staging?.from)
-        abandonStaging(of: replica)
-    }
-
-    /// Writes the next part of a large checkpoint; the rest is written with its installation.
-    private func storePart(of replica: Replica) {
-        guard let staging = replica.transfers.staging, let state = staging.state else { return }
-        let (entities, keys) = (state.entities.count - staging.entitiesStored, state.keys.count - staging.keysStored)
-        let rows = settings.checkpointRowsPerBatch
-        defer { acknowledgePieces(of: replica) }
-        guard entities + keys + state.work.count - staging.workStored > rows else {
-            if staging.hasParts {
-                replica.transfers.staging!.state!.entities.removeFirst(staging.entitiesStored)
-                replica.transfers.staging!.state!.keys.removeFirst(staging.keysStored)
-                replica.transfers.staging!.state!.work = Array(state.work[staging.workStored...])
-            }
-            replica.transfers.staging!.stage = .stored
-            return
-        }
-        var part = ShardCheckpoint(
-            index: state.index, term: state.term, checksum: state.checksum, forgottenOpened: state.forgottenOpened,
-            keysForgottenThrough: state.keysForgottenThrough, meta: [])
-        part.entities = Array(state.entities[staging.entitiesStored...].prefix(rows))
-        part.keys = Array(state.keys[staging.keysStored...].prefix(rows - part.entities.count))
-        part.work = Array(state.work[staging.workStored...].prefix(rows - part.entities.count - part.keys.count))
-        if !staging.hasParts { disk.batch.stage(replica.group, nil) }
-        disk.batch.stage(replica.group, part)
-        disk.after.parts.append((replica.group, staging.digest))
-        replica.transfers.staging!.hasParts = true
-        replica.transfers.staging!.entitiesStored += part.entities.count
-        replica.transfers.staging!.keysStored += part.keys.count
-        replica.transfers.staging!.workStored += part.work.count
+        guard let replica = replica(group) else { return }
+        let state = replica.isShard || state.flatMap(DirectoryMachine.init(checkpoint:)) != nil ? state : nil
+        perform(replica.receiver.verified(state, digest: digest, rowsMax: settings.checkpointRowsPerBatch), in: group)
     }
 
     func partStored(_ group: GroupID, digest: UInt64) {
-        guard let replica = replica(group), let staging = replica.transfers.staging, staging.digest == digest,
-            staging.stage == .storing
-        else { return }
-        storePart(of: replica)
+        guard let replica = replica(group) else { return }
+        perform(replica.receiver.storeNextPart(digest: digest, rowsMax: settings.checkpointRowsPerBatch), in: group)
     }
 
-    private func abandonStaging(of replica: Replica) {
-        if replica.transfers.staging?.hasParts == true { disk.batch.stage(replica.group, nil) }
-        replica.transfers.staging = nil
-    }
-
-    /// Whether an offer may go to the group: the whole checkpoint is here and has the right hash. An offer that is
-    /// ignored is repeated.
+    /// Whether an offer may go to the group. The leader repeats one that is ignored.
     func isStaged(_ offer: SnapshotOffer, in replica: Replica) -> Bool {
         // A checkpoint of committed entries is not needed; the group acknowledges the offer itself.
         guard offer.snapshot.index > replica.raft.commit else { return true }
-        guard let staging = replica.transfers.staging, staging.index == offer.snapshot.index,
-            staging.term == offer.snapshot.term,
-            staging.stage == .stored, let state = staging.state
-        else { return false }
-        guard state.checksum == offer.snapshot.checksum else {
-            refuseCheckpoint(of: replica)
-            return false
+        let (isComplete, actions) = replica.receiver.check(offer: offer.snapshot)
+        perform(actions, in: replica.group)
+        return isComplete
+    }
+
+    private func perform(_ actions: [CheckpointReceiver.Action], in group: GroupID) {
+        for action in actions {
+            switch action {
+            case .acknowledge(let index, let bytes, let leader):
+                post(.checkpointProgress(group, index: index, bytes: bytes), to: leader)
+            case .verify(let bytes, let digest):
+                let isTrusted = settings.broken.contains(.installUnverified)
+                outputs.checkpointArrivals.append(
+                    CheckpointArrival(group: group, digest: digest, bytes: bytes, isTrusted: isTrusted))
+            case .store(let part, let digest):
+                disk.batch.stage(group, part)
+                disk.after.parts.append((group, digest))
+            case .discardParts: disk.batch.stage(group, nil)
+            case .reportDamage(let leader): notice("received a checkpoint that is damaged", group: group, node: leader)
+            }
         }
-        return true
     }
 
     /// The group's log now begins at the staged checkpoint. The state machine restarts from it, and reads nothing from
     /// the journal until the journal has it.
     func install(_ point: SnapshotPoint, in replica: Replica) {
-        guard var state = replica.transfers.staging?.state, state.index == point.index else {
+        guard var state = replica.receiver.beginInstallation(at: point.index) else {
             return fail("group \(replica.group) took in a checkpoint at \(point.index) that is not here")
         }
-        replica.transfers.staging = nil
         if settings.broken.contains(.forgetIDsAtSnapshot) {
             (state.sessions, state.keys) = ([], [])
             state.parsed?.restored.sessions = []
         }
         disk.batch.installSnapshot(replica.group, at: point, state)
         disk.after.installations.append((replica.group, point.index))
-        replica.transfers.installing = point.index
         replica.checkpoints.abandon()
         replica.migration = StateMigration()
         replica.journaledCommit = point.index
@@ -245,8 +343,7 @@ extension Engine {
     }
 
     func installed(_ group: GroupID, _ index: LogIndex) {
-        guard let replica = replica(group), replica.transfers.installing == index else { return }
-        replica.transfers.installing = nil
+        guard let replica = replica(group), replica.receiver.endInstallation(at: index) else { return }
         replica.checkpoints.noteDurable(index)
         announceCheckpoint(of: replica)
         followRole(replica)
@@ -266,57 +363,6 @@ public struct CheckpointArrival: Sendable {
         guard var state = try? ShardCheckpoint(encoded: bytes) else { return nil }
         state.parsed = try? ParsedShard(RestoredShard(state))
         return state
-    }
-}
-
-/// A checkpoint on its way to a follower.
-private struct CheckpointSending {
-    var point: SnapshotPoint
-    var bytes: [UInt8]
-    var digest: UInt64
-    var sent = 0
-    /// Bytes that the follower has acknowledged.
-    var received = 0
-    var lastProgress: Instant
-}
-
-/// A checkpoint on its way from a leader.
-private struct CheckpointStaging {
-    var from: NodeID
-    var index: LogIndex
-    var term: Term
-    var digest: UInt64
-    var total: Int
-    var received = 0
-    /// Bytes received so far; empty once they are being verified.
-    var bytes: [UInt8] = []
-
-    enum Stage { case receiving, verifying, storing, stored }
-    var stage = Stage.receiving
-    /// Set once it is complete and verified.
-    var state: ShardCheckpoint?
-    /// Rows that are already in the journal.
-    var entitiesStored = 0
-    var keysStored = 0
-    var workStored = 0
-    var hasParts = false
-
-    /// Adds the piece if it is the next one.
-    /// - Returns: all bytes, once they are there.
-    mutating func add(_ piece: CheckpointPiece) -> [UInt8]? {
-        guard stage == .receiving, piece.offset == UInt64(received), received + piece.bytes.count <= total else {
-            return nil
-        }
-        bytes.append(contentsOf: piece.bytes)
-        received += piece.bytes.count
-        guard received == total else { return nil }
-        defer { (stage, bytes) = (.verifying, []) }
-        return bytes
-    }
-
-    func isOf(_ piece: CheckpointPiece, from peer: NodeID) -> Bool {
-        from == peer && index == piece.index && term == piece.term && digest == piece.digest
-            && UInt64(total) == piece.total
     }
 }
 

@@ -1,29 +1,34 @@
-public import HoldfastPrimitives
+internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards
 
-/// A replica's checkpoints: when the next one is due, and which are durable where.
+/// A replica's checkpoints: when the next one is due, and which are durable on which member.
+///
+/// A checkpoint saves a restart from replaying the log. It is taken when `isDue`, and at each entry at which replicas
+/// are compared (`EngineSettings.comparisonInterval`).
 struct Checkpoints {
-    fileprivate var stage = Stage.idle
-    /// Since when there are changes that no checkpoint has.
-    fileprivate var dirtySince: Instant?
-    /// Whether the one for the shutdown was begun.
-    fileprivate var hasLast = false
-    /// It could not take a checkpoint at the common entry. The next one is taken soon, so that a comparison need not
-    /// wait.
-    fileprivate var hasMissedComparison = false
-    /// The newest one that is durable here, and those that the other members reported.
-    private(set) var written: LogIndex
-    private(set) var held: [NodeID: LogIndex] = [:]
+    /// The defaults of `EngineSettings.checkpointEntries` and the like. The first one reached causes a checkpoint.
+    enum Default {
+        static let entries = 16_384
+        static let entities = 16_384
+        static let bytes = 8 << 20
+        static let interval = Span.seconds(60)
+    }
 
-    init(written: LogIndex) { self.written = written }
+    /// What has changed in a shard since its last checkpoint began.
+    struct Changes {
+        var entries = 0
+        var entities = 0
+        var bytes = 0
+        /// Erased entities stay in the journal until a checkpoint.
+        var hasErasures = false
+        /// A migration or a rebuild cannot go on until the states are on disk.
+        var isAwaited = false
+        /// This program does not run the kind.
+        var isAbsent = false
+    }
 
-    mutating func noteChanges(now: Instant) { if dirtySince == nil { dirtySince = now } }
-    mutating func note(_ index: LogIndex, heldBy peer: NodeID) { held[peer] = index }
-    mutating func noteDurable(_ index: LogIndex) { (stage, written) = (.idle, index) }
-
-    /// A leader's checkpoint replaces the state, and the checkpoint under way.
-    mutating func abandon() { (stage, dirtySince) = (.idle, nil) }
+    enum NodePhase { case running, handingOver, stopping }
 
     enum Stage: Equatable {
         case idle
@@ -32,59 +37,85 @@ struct Checkpoints {
         case loading(SnapshotPoint)
         case writing(LogIndex)
     }
-}
 
-extension Replica {
-    /// Whether work on its states needs every tick.
-    var isBusyWithStates: Bool {
-        checkpoints.stage != .idle || migration.isUnderWay || transfers.isSending || shard?.hasRebuilds ?? false
+    private(set) var stage = Stage.idle
+    /// Since when there are changes that no checkpoint has.
+    private var dirtySince: Instant?
+    /// Whether the one for the shutdown was begun.
+    private var hasFinal = false
+    private var hasMissedComparison = false
+    /// The newest one that is durable here, and those that the other members reported.
+    private(set) var written: LogIndex
+    private var reported: [NodeID: LogIndex] = [:]
+
+    init(written: LogIndex) { self.written = written }
+
+    var isDirty: Bool { dirtySince != nil }
+
+    /// - Parameter changes: nil for the directory, which goes by time alone.
+    func isDue(_ changes: Changes?, phase: NodePhase, now: Instant, _ settings: EngineSettings) -> Bool {
+        guard let dirtySince else { return false }
+        if phase != .running, needsFinal, changes?.isAbsent != true { return phase == .stopping }
+        let isLate = hasMissedComparison || now - dirtySince >= settings.checkpointInterval
+        guard let changes else { return isLate }
+        if changes.hasErasures || changes.bytes >= settings.checkpointBytes { return true }
+        // Without the kind's code, the states will be rebuilt from events. A checkpoint only frees memory.
+        guard !changes.isAbsent else { return false }
+        return isLate || changes.isAwaited || changes.entries >= settings.checkpointEntries
+            || changes.entities >= settings.checkpointEntities
+    }
+
+    /// A node that stops writes a final checkpoint after its handover. This shortens the next start, and the journal
+    /// shows the newest states meanwhile.
+    var needsFinal: Bool { isDirty && !hasFinal }
+
+    mutating func noteChanges(now: Instant) { if dirtySince == nil { dirtySince = now } }
+    mutating func restartInterval(now: Instant) { dirtySince = now }
+    mutating func begin(isFinal: Bool) { (dirtySince, hasMissedComparison, hasFinal) = (nil, false, isFinal) }
+    mutating func beginForComparison() { dirtySince = nil }
+    /// The next checkpoint is due at once, so that the next comparison need not wait for it.
+    mutating func missComparison() { hasMissedComparison = true }
+    mutating func load(for point: SnapshotPoint) { stage = .loading(point) }
+    mutating func write(_ index: LogIndex) { stage = .writing(index) }
+    mutating func noteDurable(_ index: LogIndex) { (stage, written) = (.idle, index) }
+
+    /// A leader's checkpoint replaces the state, and the checkpoint under way.
+    mutating func abandon() { (stage, dirtySince) = (.idle, nil) }
+
+    mutating func note(_ index: LogIndex, heldBy peer: NodeID) { reported[peer] = index }
+
+    /// The newest checkpoint that is durable on a member, as far as `node`, this one, knows.
+    func written(on member: NodeID, seenFrom node: NodeID) -> LogIndex {
+        member == node ? written : reported[member] ?? .zero
     }
 }
 
-/// Checkpoints, so that a restart need not replay the log from its beginning.
 extension Engine {
     /// One group at a time, as a checkpoint is bulk work.
     func beginCheckpoints() {
-        let waiting = activeReplicas.filter { $0.transfers.installing == nil && isCheckpointDue($0) }
+        let phase: Checkpoints.NodePhase = !isStopping ? .running : isHandingOver ? .handingOver : .stopping
+        let waiting = activeReplicas.filter {
+            $0.checkpoints.isDirty && !$0.isInstalling && mayWriteStates(of: $0)
+                && $0.checkpoints.isDue(changes(in: $0), phase: phase, now: now, settings)
+        }
         for replica in waiting { keepActive(replica) }
         guard !activeReplicas.contains(where: { $0.checkpoints.stage != .idle }) else { return }
         for replica in waiting {
-            replica.checkpoints.dirtySince = nil
-            replica.checkpoints.hasMissedComparison = false
-            replica.checkpoints.hasLast = isStopping
+            replica.checkpoints.begin(isFinal: isStopping)
             if replica.directory != nil { return checkpointDirectory(replica) }
-            guard let point = replica.raft.snapshotPoint(at: replica.applied),
-                replica.shard!.beginCheckpoint(floor: formatFloor) != nil
-            else { continue }
-            return advanceCheckpoint(replica, to: point)
+            if let point = beginCheckpoint(of: replica) { return advanceCheckpoint(replica, to: point) }
         }
     }
 
-    /// Every reason for a checkpoint, but the entry at which replicas are compared. `EngineSettings` has the thresholds.
-    private func isCheckpointDue(_ replica: Replica) -> Bool {
-        guard let since = replica.checkpoints.dirtySince, mayWriteStates(of: replica) else { return false }
-        if isLastCheckpointDue(replica) { return !isHandingOver }
-        // Without the kind's code, the state will be rebuilt from events. A checkpoint only makes room.
-        let isAbsent = replica.isAbsent
-        // During a migration, the next shard waits until this one's states are on disk.
-        if !isAbsent,
-            replica.checkpoints.hasMissedComparison || replica.migration.awaitsCheckpoint
-                || now - since >= settings.checkpointInterval
-        {
-            return true
-        }
-        guard replica.isShard else { return false }
-        if replica.shard!.hasScrubs || replica.shard!.dirtyBytes >= settings.checkpointBytes { return true }
-        return !isAbsent
-            && replica.shard!.needsCheckpoint(
-                entries: settings.checkpointEntries, entities: settings.checkpointEntities)
-    }
-
-    /// A node that stops writes a last checkpoint of its shards. This shortens the next start, and the journal shows
-    /// the newest states meanwhile.
-    private func isLastCheckpointDue(_ replica: Replica) -> Bool {
-        isStopping && replica.checkpoints.dirtySince != nil && !replica.checkpoints.hasLast && !replica.isAbsent
-            && mayWriteStates(of: replica)
+    private func changes(in replica: Replica) -> Checkpoints.Changes? {
+        guard replica.isShard else { return nil }
+        // Without thresholds, the shard needs a checkpoint only for a rebuild.
+        let isAwaited =
+            replica.migration.awaitsCheckpoint || replica.shard!.needsCheckpoint(entries: .max, entities: .max)
+        return Checkpoints.Changes(
+            entries: replica.shard!.dirtyEntries, entities: replica.shard!.dirtyEntities,
+            bytes: replica.shard!.dirtyBytes, hasErasures: replica.shard!.hasScrubs, isAwaited: isAwaited,
+            isAbsent: replica.isAbsent)
     }
 
     /// States that the serving code cannot read are no loss while their events are kept. Where events are trimmed, only
@@ -96,18 +127,22 @@ extension Engine {
     /// Every replica writes a checkpoint at exactly this entry. One that cannot is left out of the comparison.
     func checkpointForComparison(_ replica: Replica) {
         guard membership.isRestored, !isStopping, mayServe(replica) else { return }
-        guard replica.checkpoints.stage == .idle, replica.transfers.installing == nil,
-            let point = replica.raft.snapshotPoint(at: replica.applied),
-            replica.shard!.beginCheckpoint(floor: formatFloor) != nil
-        else { return replica.checkpoints.hasMissedComparison = true }
-        replica.checkpoints.dirtySince = nil
+        guard replica.checkpoints.stage == .idle, !replica.isInstalling, let point = beginCheckpoint(of: replica)
+        else { return replica.checkpoints.missComparison() }
+        replica.checkpoints.beginForComparison()
         advanceCheckpoint(replica, to: point)
+    }
+
+    private func beginCheckpoint(of replica: Replica) -> SnapshotPoint? {
+        guard let point = replica.raft.snapshotPoint(at: replica.applied) else { return nil }
+        return replica.shard!.beginCheckpoint(floor: formatFloor) == nil ? nil : point
     }
 
     /// Whether a stop has checkpoints to wait for.
     public var isCheckpointing: Bool {
         replicas.contains {
-            $0.transfers.installing == nil && ($0.checkpoints.stage != .idle || isLastCheckpointDue($0))
+            let needsFinal = isStopping && $0.checkpoints.needsFinal && !$0.isAbsent && mayWriteStates(of: $0)
+            return !$0.isInstalling && ($0.checkpoints.stage != .idle || needsFinal)
         }
     }
 
@@ -117,7 +152,7 @@ extension Engine {
         guard !crashGuard.isTryingLoads(of: replica.group) else { return }
         let loads = replica.shard!.loadsForCheckpoint(limit: settings.checkpointLoadsMax)
         if !loads.isEmpty {
-            replica.checkpoints.stage = .loading(point)
+            replica.checkpoints.load(for: point)
             outputs.loads.append(EngineOutputs.StateLoad(group: replica.group, requests: loads, isCheckpoint: true))
             return
         }
@@ -145,7 +180,7 @@ extension Engine {
 
     private func write(_ state: ShardCheckpoint, at point: SnapshotPoint, of replica: Replica) {
         precondition(state.index == point.index, "a checkpoint of \(state.index) at \(point.index)")
-        replica.checkpoints.stage = .writing(point.index)
+        replica.checkpoints.write(point.index)
         for scrub in state.scrubs { crashGuard.forget(where: scrub.isOf) }
         disk.batch.checkpoint(replica.group, at: point, state)
         disk.after.checkpoints.append((replica.group, point.index))
@@ -164,89 +199,16 @@ extension Engine {
         announceCheckpoint(of: replica)
         replica.shard?.checkpointWritten(index)
         advanceRebuilds(of: replica)
-        if replica.hasUnsavedChanges { replica.checkpoints.dirtySince = now }
+        if replica.hasUnsavedChanges { replica.checkpoints.restartInterval(now: now) }
         // Do not wait for the next tick during a shutdown.
         if isStopping { beginCheckpoints() }
     }
 
-    /// Tells the group's other members which checkpoint is durable here.
+    /// Reports this replica's newest durable checkpoint to the group's other members.
     func announceCheckpoint(of replica: Replica) {
         guard replica.checkpoints.written > .zero else { return }
         for peer in replica.raft.configuration.members where peer != node {
             post(.checkpointHeld(replica.group, index: replica.checkpoints.written), to: peer)
         }
     }
-}
-
-/// Decides which entries of a replica are trimmed, on nodes that keep a limited history.
-struct Retention {
-    /// Entries before this one are trimmed, or about to be.
-    fileprivate var trimming: LogIndex = .zero
-    /// A consumer is so far behind that entries are trimmed before it has read them.
-    fileprivate var isLeavingConsumers = false
-}
-
-/// How far all consumers have read.
-struct ConsumerPositions {
-    /// By kind and shard; nil if not reported since the last tick.
-    fileprivate var through: [String: [LogIndex]]?
-}
-extension Engine {
-
-    func trim() {
-        guard settings.retainedEntries != nil else { return }
-        for replica in consumers.through == nil ? activeReplicas : replicas { trim(replica) }
-        // Valid for one tick, as there may be new consumers.
-        consumers.through = nil
-    }
-
-    /// Trims behind a checkpoint that a majority of the voters holds, so that the state survives the loss of this disk.
-    /// It waits until the serving code has made the checkpoint's states, as it may need these entries for that.
-    private func trim(_ replica: Replica) {
-        guard let retained = settings.retainedEntries, replica.transfers.installing == nil, isMigrated(replica) else {
-            return
-        }
-        let oldest = replica.raft.applied.rawValue.subtractingReportingOverflow(UInt64(max(retained, 0)))
-        guard !oldest.overflow else { return }
-        var held = replica.raft.configuration.voters.map { voter in
-            voter == node ? replica.checkpoints.written : replica.checkpoints.held[voter] ?? .zero
-        }
-        guard !held.isEmpty else { return }
-        held.sort(by: >)
-        let limit = min(
-            held[held.count / 2], replica.checkpoints.written, oldestWanted(of: replica, LogIndex(oldest.partialValue)))
-        guard limit.next > replica.raft.firstAvailable, limit.next > replica.retention.trimming else { return }
-        replica.retention.trimming = limit.next
-        disk.batch.trim(replica.group, before: limit.next)
-        disk.after.trims.append((replica.group, limit.next))
-    }
-
-    /// The oldest entry that consumers still need, within a limit.
-    /// - Parameter oldest: what may be trimmed without consumers.
-    private func oldestWanted(of replica: Replica, _ oldest: LogIndex) -> LogIndex {
-        guard settings.unreadEntriesMax > 0, !replica.kind.isEmpty else { return oldest }
-        let consumed = consumers.through
-        var read = LogIndex.zero
-        if let consumed {
-            // The kind has no consumers.
-            guard let shards = consumed[replica.kind], shards.indices.contains(Int(replica.shardNumber)) else {
-                return oldest
-            }
-            read = shards[Int(replica.shardNumber)]
-        }
-        let bound = LogIndex(oldest.rawValue - min(oldest.rawValue, UInt64(settings.unreadEntriesMax)))
-        let isLeaving = consumed != nil && read < bound
-        if isLeaving, !replica.retention.isLeavingConsumers {
-            notice(
-                "events are trimmed that a consumer has not acknowledged: it is further behind than is kept for it",
-                group: replica.group)
-        }
-        if consumed != nil { replica.retention.isLeavingConsumers = isLeaving }
-        return min(oldest, max(read, bound))
-    }
-
-    /// Reports how far all consumers have read: by kind, for each shard the last entry that every consumer has
-    /// acknowledged. Valid until the next tick; without a report nothing counts as read.
-    public func noteConsumed(_ through: [String: [LogIndex]]) { consumers.through = through }
-
 }

@@ -7,8 +7,6 @@ struct MemoryBudget {
     fileprivate var nextDivision = Instant.zero
     /// What the shards used at the last division.
     fileprivate var used: [Int] = []
-    /// The groups that have pinned entities.
-    fileprivate var pinning: Set<GroupID> = []
     /// They take a few milliseconds.
     fileprivate static let evictionsPerTick = 8_192
 
@@ -30,7 +28,6 @@ struct MemoryBudget {
 
 extension Engine {
     func divideMemory() {
-        unpinTried()
         guard now >= memoryBudget.nextDivision else { return }
         memoryBudget.nextDivision = now + .seconds(1)
         let shards = replicas.filter { $0.isShard }
@@ -43,21 +40,5 @@ extension Engine {
             evictions -= replica.shard!.limitEntityMemory(to: limit, evicting: evictions)
         }
         if evictions == 0 { memoryBudget.nextDivision = now }
-    }
-
-    /// Keeps an entity in memory while a request for it waits for a trial, which proves nothing without the state.
-    func pin(_ entity: [UInt8], in replica: Replica) {
-        replica.shard!.pin(entity)
-        memoryBudget.pinning.insert(replica.group)
-    }
-
-    private func unpinTried() {
-        guard !memoryBudget.pinning.isEmpty else { return }
-        var waiting: Set<[UInt8]> = []
-        for pending in crashGuard.requests {
-            if case .command(let command) = pending.request { waiting.insert(command.entity) }
-            if case .query(let query) = pending.request { waiting.insert(query.entity) }
-        }
-        memoryBudget.pinning = memoryBudget.pinning.filter { replica($0)?.shard?.unpin(except: waiting) ?? false }
     }
 }

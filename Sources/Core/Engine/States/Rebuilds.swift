@@ -7,6 +7,9 @@ internal import HoldfastShards
 
 /// Callers that wait until entities are rebuilt from their events; decides when each has its answer.
 struct Rebuilds {
+    /// For each request, as the node's loop replays them one after the other.
+    static let entitiesMax = 256
+
     private var callers: [(pending: OpenRequest, waiting: Set<[UInt8]>, report: RebuildReport)] = []
 
     var origins: [Origin] { callers.map(\.pending.origin) }
@@ -41,16 +44,13 @@ struct Rebuilds {
 
 /// Rebuilds states from their events, on this replica alone.
 extension Engine {
-    /// For each request, as the node's loop replays them one after the other.
-    static let rebuildsMax = 256
-
     func remake(_ entities: [[UInt8]], _ pending: OpenRequest, _ replica: Replica) {
-        guard replica.isShard, !entities.isEmpty, entities.count <= Self.rebuildsMax else {
+        guard replica.isShard, !entities.isEmpty, entities.count <= Rebuilds.entitiesMax else {
             return respond(
                 to: pending.origin,
                 .failed(
                     RequestFailure(
-                        .invalid, .malformed, "1 to \(Self.rebuildsMax) entities of a shard are rebuilt at once")))
+                        .invalid, .malformed, "1 to \(Rebuilds.entitiesMax) entities of a shard are rebuilt at once")))
         }
         // States made by other code would be wrong.
         guard mayServe(replica) else { return respond(to: pending.origin, .failed(unserved(replica))) }
@@ -64,7 +64,7 @@ extension Engine {
     private static let rebuildsAtOnce = 16
 
     func advanceRebuilds(of replica: Replica) {
-        guard replica.shard?.hasRebuilds ?? false, replica.transfers.installing == nil else { return }
+        guard replica.shard?.hasRebuilds ?? false, !replica.isInstalling else { return }
         let underWay = replica.callers.parked.keys.count { $0.isRebuild }
         for load in replica.shard!.loadsForRebuilds(limit: Self.rebuildsAtOnce - underWay) { want(load, replica) }
     }

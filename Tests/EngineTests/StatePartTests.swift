@@ -1,0 +1,199 @@
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+private func at(_ seconds: Int64) -> Instant { .zero + .seconds(seconds) }
+
+/// A page of states with one-byte ids.
+private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLast: Bool = true) -> StateDigests {
+    let digests = states.map {
+        StateDigests.Digest(entity: [$0.id], revision: 1, version: $0.version, digest: $0.digest)
+    }
+    return StateDigests(index: LogIndex(7), states: digests, isLast: isLast)
+}
+
+struct CheckpointScheduleTests {
+    private var checkpoints = Checkpoints(written: .zero)
+
+    private func isDue(
+        _ changes: Checkpoints.Changes?, at seconds: Int64 = 0, phase: Checkpoints.NodePhase = .running
+    ) -> Bool {
+        checkpoints.isDue(changes, phase: phase, now: at(seconds), EngineSettings())
+    }
+
+    @Test mutating func `the interval begins with the first change`() {
+        #expect(!isDue(nil, at: 1_000))
+        checkpoints.noteChanges(now: at(10))
+        checkpoints.noteChanges(now: at(20))
+        #expect(!isDue(nil, at: 69))
+        #expect(isDue(nil, at: 70))
+    }
+
+    @Test mutating func `without the kind's code only bytes and erasures cause a checkpoint`() {
+        checkpoints.noteChanges(now: at(0))
+        let causes: [Checkpoints.Changes] = [
+            .init(), .init(entries: Checkpoints.Default.entries), .init(entities: Checkpoints.Default.entities),
+            .init(isAwaited: true), .init(bytes: Checkpoints.Default.bytes), .init(hasErasures: true),
+        ]
+        var (withCode, withoutCode): ([Bool], [Bool]) = ([], [])
+        for var changes in causes {
+            withCode.append(isDue(changes))
+            changes.isAbsent = true
+            withoutCode.append(isDue(changes))
+        }
+        #expect(withCode == [false, true, true, true, true, true])
+        #expect(withoutCode == [false, false, false, false, true, true])
+    }
+
+    @Test mutating func `a node that stops takes one final checkpoint, after its handover`() {
+        checkpoints.noteChanges(now: at(0))
+        #expect(!isDue(nil, at: 100, phase: .handingOver))
+        #expect(isDue(nil, phase: .stopping))
+        checkpoints.begin(isFinal: true)
+        checkpoints.noteChanges(now: at(0))
+        #expect(!isDue(nil, phase: .stopping))
+    }
+}
+
+struct CheckpointTransferTests {
+    private let leader = NodeID(1)
+    private let follower = NodeID(2)
+    private let point = SnapshotPoint(index: LogIndex(7), term: Term(1), checksum: 5, configuration: .none)
+
+    private func words(_ actions: [CheckpointReceiver.Action]) -> [String] {
+        actions.map { action -> String in
+            switch action {
+            case .acknowledge(_, let bytes, _): "acknowledge \(bytes)"
+            case .verify(let bytes, _): "verify \(bytes)"
+            case .store(let part, _): "store \(part.entities.count)"
+            case .discardParts: "discard"
+            case .reportDamage: "damaged"
+            }
+        }
+    }
+
+    private func piece(_ bytes: [UInt8], at offset: UInt64) -> CheckpointPiece {
+        CheckpointPiece(index: point.index, term: point.term, digest: 9, total: 4, offset: offset, bytes: bytes)
+    }
+
+    @Test func `pieces are sent as acknowledgements move the window`() {
+        var (sender, settings) = (CheckpointSender(), EngineSettings())
+        (settings.checkpointPieceBytes, settings.checkpointWindowBytes) = (2, 4)
+        sender.begin(point, [1, 2, 3, 4, 5], digest: 9, to: follower, now: at(0))
+        func next() -> [UInt8]? { sender.nextPiece(for: follower, isThrottled: false, now: at(0), settings)?.bytes }
+        let first = [next(), next(), next()]
+        let moved = sender.acknowledge(2, of: point.index, from: follower, now: at(1))
+        let second = [next(), next()]
+        #expect(first == [[1, 2], [3, 4], nil])
+        #expect(moved == .windowMoved)
+        #expect(second == [[5], nil])
+        #expect(!sender.isStale(follower, now: at(6), settings) && sender.isStale(follower, now: at(7), settings))
+        let end = sender.acknowledge(5, of: point.index, from: follower, now: at(2))
+        #expect(end == .complete(point) && !sender.isSending)
+    }
+
+    @Test func `the last byte is acknowledged once the checkpoint is verified and stored`() {
+        var state = ShardCheckpoint(
+            index: point.index, term: point.term, checksum: 5, forgottenOpened: 0, keysForgottenThrough: .zero, meta: []
+        )
+        state.entities = Array(repeating: EntityRow(entity: [1], stored: StoredState(revision: 1, state: [])), count: 3)
+        var receiver = CheckpointReceiver()
+        var actions = receiver.receive(piece([1, 2], at: 0), from: leader, commit: .zero)
+        actions += receiver.receive(piece([3, 4], at: 2), from: leader, commit: .zero)
+        actions += receiver.verified(state, digest: 9, rowsMax: 2)
+        let early = receiver.check(offer: point).isComplete
+        actions += receiver.storeNextPart(digest: 9, rowsMax: 2)
+        let late = receiver.check(offer: point).isComplete
+        let rest = receiver.beginInstallation(at: point.index)
+        let expected = [
+            "acknowledge 2", "verify [1, 2, 3, 4]", "acknowledge 3", "discard", "store 2", "acknowledge 3",
+            "acknowledge 4",
+        ]
+        #expect(words(actions) == expected)
+        #expect(!early && late)
+        #expect(rest?.entities.count == 1 && receiver.installing == point.index)
+    }
+
+    @Test func `pieces of two leaders are not mixed, and a damaged checkpoint is reported`() {
+        var receiver = CheckpointReceiver()
+        var actions = receiver.receive(piece([1, 2], at: 0), from: leader, commit: .zero)
+        actions += receiver.receive(piece([3, 4], at: 2), from: NodeID(3), commit: .zero)
+        actions += receiver.receive(piece([5, 6, 7, 8], at: 0), from: NodeID(3), commit: .zero)
+        actions += receiver.verified(nil, digest: 9, rowsMax: 2)
+        #expect(words(actions) == ["acknowledge 2", "verify [5, 6, 7, 8]", "acknowledge 3", "damaged"])
+    }
+}
+
+struct ComparisonTests {
+    private let members = [NodeID(1), NodeID(2)]
+    private let settings = EngineSettings()
+    private var comparison = Comparison()
+    private var compared: UInt64 = 0
+
+    /// A round in which each member has this digest of entity 97.
+    private mutating func round(_ digests: [UInt64]) -> Comparison.Action? {
+        let shard = Comparison.Shard(members: members, voterCount: 2, written: LogIndex(7))
+        comparison.begin(at: LogIndex(7), now: at(0))
+        let question = comparison.advance(shard, now: at(0), settings, compared: &compared)
+        #expect(question == .askForDigests(at: LogIndex(7), after: [], members: members))
+        for (member, digest) in zip(members, digests) {
+            comparison.receive(.document(page([(97, 1, digest)]).encoded()), from: member, now: at(0), settings)
+        }
+        return comparison.advance(shard, now: at(0), settings, compared: &compared)
+    }
+
+    @Test mutating func `equal states are compared again after the interval and a new entry`() {
+        let action = round([1, 1])
+        #expect(action == nil && compared == 1 && comparison.through == LogIndex(7))
+        let cases: [(applied: UInt64, seconds: Int64)] = [(8, 599), (7, 600), (8, 600)]
+        let due = cases.map { comparison.isDue(applied: LogIndex($0.applied), now: at($0.seconds), settings) }
+        #expect(due == [false, false, true])
+    }
+
+    @Test mutating func `a differing state is rebuilt, and quarantined if it still differs`() {
+        let first = round([1, 2])
+        for member in members { comparison.receive(.document([]), from: member, now: at(0), settings) }
+        let isDueAtOnce = comparison.isDue(applied: LogIndex(7), now: at(0), settings)
+        let second = round([1, 2])
+        #expect(first == .rebuild([[97]], members: members) && isDueAtOnce)
+        #expect(second == .quarantine([97]))
+    }
+
+    @Test mutating func `a failed rebuild is no reason for a quarantine`() {
+        let first = round([1, 2])
+        comparison.receive(.failed(.moving), from: members[1], now: at(0), settings)
+        let second = round([1, 2])
+        #expect(first != nil && second == first)
+    }
+}
+
+struct StateMigrationTests {
+    @Test func `states of other code are loaded page by page, and a lost load is repeated`() {
+        var migration = StateMigration()
+        migration.resume { _ in true }
+        var pages = [migration.nextPage(), migration.nextPage()]
+        _ = migration.listed(page([(1, 1, 0), (2, 2, 0)], isLast: false), codeID: 2)
+        var entities = [migration.nextEntity(), migration.nextEntity()]
+        migration.beginLoad(of: [1])
+        pages.append(migration.nextPage())
+        migration.resume { _ in false }
+        entities.append(migration.nextEntity())
+        pages.append(migration.nextPage())
+        #expect(pages == [[], nil, nil, [2]])
+        #expect(entities == [[1], nil, [1]])
+        #expect(!migration.awaitsCheckpoint)
+        _ = migration.listed(page([]), codeID: 2)
+        #expect(migration.awaitsCheckpoint)
+    }
+
+    @Test func `a page that could not be read is asked for again`() {
+        var migration = StateMigration()
+        migration.resume { _ in true }
+        let (first, isAccepted, second) = (migration.nextPage(), migration.listed(nil, codeID: 2), migration.nextPage())
+        #expect(first == [] && !isAccepted && second == [])
+    }
+}
