@@ -23,7 +23,7 @@ struct Disk {
 
     init(now: Instant) { lastCommit = now }
 
-    /// The node takes no new commands and wants to lead nothing.
+    /// The node accepts no new commands and wants to lead nothing.
     var isImpaired: Bool { isFull || isStuck }
     var isWriting: Bool { current != nil || !batch.isEmpty }
 
@@ -62,7 +62,7 @@ struct Disk {
         return true
     }
 
-    /// The process was paused: that time says nothing about the disk.
+    /// The process was paused: that time does not count against the disk.
     mutating func resumed(now: Instant) { if writingSince != nil { writingSince = now } }
 }
 
@@ -99,12 +99,12 @@ extension Engine {
             notice(isStuck ? "disk writes are stalled: no new commands are accepted" : "disk writes have resumed")
             disk.lastHandOver = nil
         }
-        guard disk.isImpaired else { return }
-        guard disk.lastHandOver.map({ now - $0 >= settings.impairmentInterval }) ?? true else { return }
+        guard disk.isImpaired, disk.lastHandOver.map({ now - $0 >= settings.impairmentInterval }) ?? true else {
+            return
+        }
         disk.lastHandOver = now
-        // Send it to every peer, even if they hear from this node all the time.
+        // Send it to every peer, also to those that need no pulse.
         broadcast(.pulse(isImpaired: true))
         for replica in replicas where replica.raft.role == .leader { handOver(replica) }
     }
-
 }

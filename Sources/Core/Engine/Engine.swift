@@ -41,7 +41,7 @@ public final class Engine {
     var addressBook: AddressBook
 
     @exclusivity(unchecked) private(set) var now: Instant
-    /// What this node's wall clock says.
+    /// This node's own wall clock.
     private(set) var wall: WallTime
     @exclusivity(unchecked) var clock: ClusterClock
     private var lastTick: Instant
@@ -86,9 +86,8 @@ public final class Engine {
     ///   - lastExecution: what the last process of this node was executing when it ended.
     public init(
         recovery: Recovery, cluster: UniqueID, node: NodeID, runtimes: [KindRuntime], settings: EngineSettings,
-        seed: UInt64,
-        entropy: (() -> UInt64)? = nil, now: Instant, wall: WallTime, recorder: (any ExecutionRecorder)? = nil,
-        lastExecution: LastExecution? = nil
+        seed: UInt64, entropy: (() -> UInt64)? = nil, now: Instant, wall: WallTime,
+        recorder: (any ExecutionRecorder)? = nil, lastExecution: LastExecution? = nil
     ) {
         self.entropy = entropy
         crashGuard = CrashGuard(recorder: recorder, lastExecution: lastExecution, broken: settings.broken, now: now)
@@ -109,7 +108,6 @@ public final class Engine {
         addressBook = AddressBook(recovery.peers, broken: settings.broken)
         for runtime in runtimes { self.runtimes[runtime.name] = runtime }
         for group in recovery.groups { start(group) }
-        // Only now are all replicas known. Before, the directory could refer to groups without one.
         membership.restored(through: directoryReplica?.raft.lastIndex ?? .zero)
         directoryChanged()
     }
@@ -158,7 +156,6 @@ public final class Engine {
     }
 }
 
-/// From start to stop.
 extension Engine {
     // MARK: Groups
 
@@ -170,8 +167,7 @@ extension Engine {
             seed: generator.next(), now: now)
         let replica = Replica(
             group: descriptor.group, tally: tally(of: descriptor.kind), shardNumber: UInt32(descriptor.number),
-            raft: raft,
-            writtenCheckpoint: recovered.log.base.index)
+            raft: raft, writtenCheckpoint: recovered.log.base.index)
         if descriptor.group == .directory {
             replica.directory = directoryMachine(recovered)
         } else {
@@ -193,16 +189,13 @@ extension Engine {
     }
 
     private func directoryMachine(_ recovered: RecoveredGroup) -> DirectoryMachine {
-        guard let json = recovered.directoryState else {
-            return DirectoryMachine(restored: DirectoryState(), applied: recovered.log.base.index)
-        }
+        var state = DirectoryState()
         do {
-            return DirectoryMachine(
-                restored: try JSON.decode(DirectoryState.self, from: json), applied: recovered.log.base.index)
+            if let json = recovered.directoryState { state = try JSON.decode(DirectoryState.self, from: json) }
         } catch {
             fail("the directory's checkpoint cannot be read: \(error)")
-            return DirectoryMachine(restored: DirectoryState(), applied: recovered.log.base.index)
         }
+        return DirectoryMachine(restored: state, applied: recovered.log.base.index)
     }
 
     /// Adds a kind that this process can run from now on, so that its shards here can be served.
@@ -321,7 +314,7 @@ extension Engine {
     /// may.
     private func expireRequests() {
         let oldest = now - settings.requestTimeout
-        for pending in crashGuard.tick(now: now, oldest: oldest) { respond(to: pending.origin, .failed(.untried)) }
+        for pending in crashGuard.tick(now: now, oldest: oldest) { reject(pending, .untried) }
         if !reads.isEmpty { abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < oldest } }
         for id in forwarded.ids(where: { $0.arrived < oldest }) {
             guard let item = forwarded.take(id) else { continue }
@@ -337,9 +330,7 @@ extension Engine {
         while let waiter = replica.callers.next(arrivedBefore: oldest) {
             respond(to: waiter.origin, .failed(.uncommitted))
         }
-        for pending in replica.callers.takeQueue(arrivedBefore: oldest) {
-            respond(to: pending.origin, .failed(.noOwner))
-        }
+        for pending in replica.callers.takeQueue(arrivedBefore: oldest) { reject(pending, .noOwner) }
         for answer in replica.callers.takeAnswers(arrivedBefore: oldest) {
             respond(to: answer.origin, .failed(.unconfirmed))
         }

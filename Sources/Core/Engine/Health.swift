@@ -106,10 +106,10 @@ extension Engine {
         health.forwarding = forwarded.items.count
         health.peersConnected = addressBook.addresses.count { peers[$0.node]?.isConnected ?? false }
         health.isDiskImpaired = disk.isImpaired
-        var lag: [NodeID: (total: UInt64, largest: UInt64)] = [:]
+        var lag: [NodeID: EngineHealth.PeerLag] = [:]
         for replica in replicas {
             health.uncommitted += replica.callers.entries.count
-            health.loading += replica.callers.parked.values.reduce(0) { $0 + $1.count }
+            health.loading += replica.callers.parkedCount
             health.ownerless += replica.callers.queue.count
             guard replica.raft.role == .leader else { continue }
             health.led += 1
@@ -119,14 +119,13 @@ extension Engine {
             }
             for peer in replica.raft.progress {
                 let behind = UInt64(max(0, replica.raft.lastIndex - peer.matching))
-                let known = lag[peer.node] ?? (0, 0)
-                lag[peer.node] = (known.total &+ behind, max(known.largest, behind))
+                var known = lag[peer.node] ?? EngineHealth.PeerLag(node: peer.node, total: 0, largest: 0)
+                (known.total, known.largest) = (known.total &+ behind, max(known.largest, behind))
+                lag[peer.node] = known
             }
         }
         health.work = work()
-        health.lag = lag.keys.sorted().map {
-            EngineHealth.PeerLag(node: $0, total: lag[$0]!.total, largest: lag[$0]!.largest)
-        }
+        health.lag = lag.values.sorted { $0.node < $1.node }
         return health
     }
 
@@ -150,8 +149,7 @@ extension Engine {
     }
 
     func tally(of kind: String) -> KindCounters {
-        if let tally = kindCounters[kind] { return tally }
-        let tally = KindCounters(kind: kind)
+        let tally = kindCounters[kind] ?? KindCounters(kind: kind)
         kindCounters[kind] = tally
         return tally
     }
@@ -166,7 +164,7 @@ extension Engine {
     public func runtime(of kind: String) -> KindRuntime? { runtimes[kind] }
 
     /// Every kind that this process runs, by name.
-    public var runningKinds: [KindRuntime] { runtimes.keys.sorted().map { runtimes[$0]! } }
+    public var runningKinds: [KindRuntime] { runtimes.values.sorted { $0.name < $1.name } }
 
     /// Why this node should get no requests now, as messages for operators; empty if it serves.
     public var obstacles: [String] {
@@ -193,7 +191,7 @@ extension Engine {
 /// Decides when a group counts as having lost its majority, so that its callers are refused instead of kept waiting.
 struct MajorityWatch {
     /// Since when there has been neither a leader nor a reachable majority.
-    private(set) var missingSince: Instant?
+    private var missingSince: Instant?
     private(set) var isLost = false
 
     /// - Returns: whether `isLost` has changed.
@@ -208,7 +206,7 @@ struct MajorityWatch {
 
 extension Engine {
     func lostVoters(of replica: Replica) -> [NodeID] {
-        replica.raft.configuration.voters.filter { $0 != node && !peers.isInReach($0) }
+        replica.raft.configuration.voters.filter { !isReachable($0) }
     }
 
     func watchMajority(of replica: Replica) {

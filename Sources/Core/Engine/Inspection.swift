@@ -56,7 +56,7 @@ extension Engine {
                 ("for entries", replica.callers.entries.count),
                 ("for a round", replica.callers.rounds.reduce(0) { $0 + $1.answers.count }),
                 ("for commit", replica.callers.confirmed.count),
-                ("for the journal", replica.callers.parked.values.reduce(0) { $0 + $1.count }),
+                ("for the journal", replica.callers.parkedCount),
                 ("for a leader", replica.callers.queue.count),
             ].filter { $0.1 > 0 }
             guard !parts.isEmpty else { return nil }
@@ -104,7 +104,7 @@ extension Engine {
         var loads: [NodeID: ForwardLoad] = [:]
         for item in forwarded.items.values {
             add(item.origin)
-            loads[item.to] = (loads[item.to] ?? ForwardLoad()).adding(1, item.origin.bytes)
+            loads[item.to, default: ForwardLoad()].add(1, bytes: item.origin.bytes)
         }
         if loads != forwarded.loads { return "\(loads) is passed on to other nodes, \(forwarded.loads) is counted" }
         if let item = forwarded.items.values.first(where: { peers[$0.to]?.isSuspected == true && $0.mayBeRerouted }) {

@@ -139,7 +139,7 @@ public struct FileIdentity: Hashable, Sendable {
 /// What the file contained when it was opened.
 public struct Recovery: Sendable {
     public var identity: FileIdentity
-    /// What other nodes last said of themselves, sorted.
+    /// What other nodes last reported about themselves, sorted.
     public var peers: [KnownPeer]
     /// Sorted by group.
     public var groups: [RecoveredGroup]
@@ -156,7 +156,7 @@ public struct Recovery: Sendable {
     }
 }
 
-/// What another node's newest known process said in its handshake.
+/// What another node's newest known process reported in its handshake.
 public struct KnownPeer: Hashable, Sendable {
     public var node: NodeID
     /// Where it listens, as `host:port`.

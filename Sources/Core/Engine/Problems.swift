@@ -6,7 +6,7 @@ package import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
-/// The cluster's problems as one node knows them: its own findings, and those of the nodes that it hears.
+/// The cluster's problems as one node knows them: its own findings, and those that other nodes report.
 ///
 /// They are not replicated, as they matter most when there is no majority.
 struct ProblemList {
@@ -17,7 +17,7 @@ struct ProblemList {
     private var firstSeen: [String: (at: Instant, wall: WallTime)] = [:]
     private var reports: [NodeID: (problems: [Problem], at: Instant)] = [:]
 
-    /// Bounds messages, answers and metrics. It holds for each type, so that none hides another.
+    /// Bounds messages, answers and metrics. It applies to each type, so that none hides another.
     private static let countMax = 20
     /// A report expires, as its withdrawal may be lost.
     private static let lifetime = Span.seconds(5)
@@ -38,7 +38,7 @@ struct ProblemList {
         own = Self.merged(own)
         reports[node] = (own, now)
         reports = reports.filter { now - $0.value.at <= Self.lifetime }
-        // In the same order on every node, so that all use the same words. The coordinator knows most.
+        // In the same order on every node, so that all show the same message. The coordinator knows most.
         let reporters = [coordinator].compactMap { $0 } + reports.keys.sorted()
         all = Self.merged(reporters.flatMap { reports[$0]?.problems ?? [] })
     }
@@ -62,7 +62,7 @@ extension Engine {
 
     package var isCoordinator: Bool { directoryReplica?.servingTerm != nil }
 
-    /// Looks for problems, and tells the other nodes. To be called every second, within a turn.
+    /// Looks for problems, and sends them to the other nodes. To be called every second, within a turn.
     /// - Parameter others: what only the shell can see.
     package func findProblems(adding others: [Problem]) {
         let hadProblems = !problemList.own.isEmpty
@@ -97,7 +97,7 @@ extension Engine {
             if let replica = replica(group), replica.raft.configuration.voters.contains(node) {
                 guard replica.raft.leader == nil else { return }
                 voters = replica.raft.configuration.voters
-            } else if voters.isEmpty || 2 * voters.count(where: { $0 == node || peers.isInReach($0) }) > voters.count {
+            } else if voters.isEmpty || 2 * voters.count(where: isReachable) > voters.count {
                 return
             }
             ownerless.append(
@@ -127,9 +127,13 @@ extension Engine {
         return [Problem(type, nodes: [node], "the disk of node \(node) is \(state), so it takes no new commands")]
     }
 
+    /// The reachable nodes that do not serve a kind because of their form.
     private var formProblems: [Problem] {
-        differingForms.filter { $0.nodes.allSatisfy { $0 == node || peers.isInReach($0) } }
-            .map { Problem(.formsDiffer, nodes: $0.nodes, subject: $0.kind, $0.message) }
+        ([node] + peers.connected).sorted().filter(isReachable).flatMap { member in
+            forms(on: member).compactMap { form in
+                form.problem.map { Problem(.formsDiffer, nodes: [member], subject: form.kind, "node \(member) \($0)") }
+            }
+        }
     }
 
     /// Each owner reports its shards. If several of a kind have the same problem, the first is the example.

@@ -173,9 +173,9 @@ struct Groups {
     private mutating func index(_ replica: Replica?, _ group: GroupID) {
         if group == .directory { directory = replica }
         guard group.rawValue < Self.firstMax else { return others[group] = replica }
-        let place = Int(group.rawValue)
-        if place >= first.count { first += repeatElement(nil, count: place + 1 - first.count) }
-        first[place] = replica
+        let slot = Int(group.rawValue)
+        if slot >= first.count { first += repeatElement(nil, count: slot + 1 - first.count) }
+        first[slot] = replica
     }
 }
 

@@ -7,7 +7,7 @@ internal import HoldfastShards
 
 /// Performs what the groups ask for.
 extension Engine {
-    /// Marks the replica: it has something to send or to do at the end of this turn.
+    /// Notes that the replica has something to send or to do at the end of this turn.
     func touch(_ replica: Replica) {
         replica.isReportDue = true
         guard !replica.isDirty else { return }
@@ -42,7 +42,7 @@ extension Engine {
         for addressed in messages { send(addressed.message, of: group, to: addressed.to, isBulk: addressed.isBulk) }
     }
 
-    /// Appends a record to the log of a group that this node leads; nil if the group takes none now.
+    /// Appends a record to the log of a group that this node leads; nil if the group accepts none now.
     func propose(_ payload: [UInt8], in replica: Replica) -> (index: LogIndex, term: Term)? {
         guard case .appended(let index, let term) = replica.raft.propose(.record, payload, into: &replica.outputs)
         else { return nil }
@@ -55,7 +55,7 @@ extension Engine {
         guard replica.outputs.isRoutine else { return drainAll(replica) }
         if !replica.outputs.entries.isEmpty {
             disk.batch.append(replica.group, exchange(&replica.outputs.entries, with: []))
-            mark(replica)
+            awaitPersistence(of: replica)
         }
         let reads = replica.outputs.reads.isEmpty ? nil : exchange(&replica.outputs.reads, with: [])
         if replica.outputs.committed.take() != nil {
@@ -99,11 +99,15 @@ extension Engine {
             disk.batch.truncate(group, from: from)
         }
         if !wanted.entries.isEmpty { disk.batch.append(group, wanted.entries) }
-        if wanted.wantsPersistence { mark(replica) }
+        if wanted.hardStateChanged || wanted.truncateFrom != nil || !wanted.entries.isEmpty
+            || wanted.installedSnapshot != nil
+        {
+            awaitPersistence(of: replica)
+        }
     }
 
     /// Once the next batch is durable, the group learns that everything up to now is.
-    private func mark(_ replica: Replica) {
+    private func awaitPersistence(of replica: Replica) {
         let mark = replica.raft.persistenceMark
         if let last = disk.after.marks.indices.last, disk.after.marks[last].group == replica.group {
             disk.after.marks[last].mark = mark
@@ -112,7 +116,7 @@ extension Engine {
         }
     }
 
-    /// A message that depends on persisted state waits for the newest batch that may hold it.
+    /// A message that depends on persisted state waits for the newest batch that may contain it.
     private func sendOnceDurable(_ messages: [Outputs.Addressed], _ group: GroupID) {
         let mustWait = disk.onceDurable { after in
             for addressed in messages { after.messages.append((addressed.to, group, addressed.message)) }
@@ -180,21 +184,14 @@ extension Engine {
     /// Whether a batch is under way or waiting: what a shutdown waits for.
     public var isWriting: Bool { disk.isWriting }
 
-    /// The journal's views go by commit indexes, which are worth no flush of their own: they ride with a batch. A node
-    /// that stops leaves nothing behind that was answered and is not shown.
+    /// The journal's views need commit indexes, which join a batch and cause no flush of their own. A node that stops
+    /// writes them at once, so that the views show everything that was answered.
     private func gatherCommits() {
         guard isStopping || disk.isCommitDue(now: now, interval: settings.commitFlushInterval) else { return }
         for replica in activeReplicas where replica.raft.commit != replica.journaledCommit {
             replica.journaledCommit = replica.raft.commit
             disk.batch.commit(replica.group, replica.raft.commit)
         }
-    }
-}
-
-extension Outputs {
-    /// Whether anything in it is for the disk.
-    var wantsPersistence: Bool {
-        hardStateChanged || truncateFrom != nil || !entries.isEmpty || installedSnapshot != nil
     }
 }
 
@@ -205,7 +202,7 @@ extension Engine {
         while outputs.fault == nil, let entry = replica.raft.committedEntry(after: replica.applied) {
             guard let outcome = apply(entry, to: replica) else { return }
             if let outcome {
-                if !watches.isEmpty { tell(of: outcome.entity, in: replica) }
+                if !watches.isEmpty { reportChange(of: outcome.entity, in: replica) }
             } else if replica.isShard, replica.shard!.comparisonPoint == entry.index {
                 checkpointForComparison(replica)
             }
@@ -267,7 +264,7 @@ extension Engine {
     /// The answer to a command that did not take effect; nil for a reply.
     func refusal(_ outcome: CommandResult) -> Response? {
         guard let message = outcome.refusalMessage else { return nil }
-        if outcome.isFatal { return .failed(.fatal(message)) }
+        if outcome.isFatal { return .failed(RequestFailure(.invalid, .fatal, message)) }
         if outcome.isMismatch { return .failed(RequestFailure(.invalid, .revisionMismatch, message)) }
         return .refused(Refused(json: outcome.json, message: message))
     }
@@ -304,7 +301,7 @@ extension Engine {
         }
     }
 
-    /// The outcome of what was proposed here and not committed is no longer known to this node; callers are told so.
+    /// The outcome of what was proposed here and not committed is now unknown, and its callers learn that.
     private func dropLeadership(_ replica: Replica) {
         replica.servingTerm = nil
         reporter.forget(replica.group)
@@ -320,7 +317,7 @@ extension Engine {
     func failCallers(of replica: Replica) {
         for origin in replica.rebuilds.take(where: { _ in true }) { respond(to: origin, .failed(.moving)) }
         if replica.servingTerm != nil { dropLeadership(replica) } else { releaseCallers(of: replica) }
-        for pending in replica.callers.takeQueue() { respond(to: pending.origin, .failed(.moving)) }
+        for pending in replica.callers.takeQueue() { reject(pending, .moving) }
     }
 
     private func releaseCallers(of replica: Replica) {

@@ -62,9 +62,8 @@ extension Engine {
         // Without the sender's id: the receiver records it, and an erasure of the sender would not find it there.
         command.caller = "\(replica.kind)/"
         if settings.broken.contains(.sendUnnumbered) { command.request = nil }
-        dispatch(
-            OpenRequest(
-                request: .command(command), origin: .work(replica.group, item.id, isDelivery: true), arrived: now))
+        let origin = Origin.work(replica.group, item.id, isDelivery: true)
+        dispatch(OpenRequest(request: .command(command), origin: origin, arrived: now))
     }
 
     /// Decides a command that the shard sends itself; it completes the item.
@@ -97,9 +96,7 @@ extension Engine {
             }
             // A command that crashes processes is recorded at the receiver, like a refusal.
             if failure.failure.code == .fatal { return conclude(item, refusal: failure.failure.message, in: replica) }
-            replica.shard!.giveBack(
-                id, because: failure.failure.message, at: now, first: settings.workPause, longest: settings.workPauseMax
-            )
+            retry(item, after: failure, in: replica)
         case .failed(let failure): undecided(item, failure, in: replica)
         }
     }
@@ -108,16 +105,19 @@ extension Engine {
         switch failure.outcome {
         // The entry is in the log and completes the item if it commits. If it does not, there will be another owner.
         case .unknown: break
-        case .notCommitted:
-            replica.shard!.giveBack(
-                item.id, because: failure.failure.message, at: now, first: settings.workPause,
-                longest: settings.workPauseMax)
+        case .notCommitted: retry(item, after: failure, in: replica)
         case .invalid where failure.failure.code == .conflict: break
         case .invalid where failure.failure.code == .quarantined:
             replica.shard!.giveBack(
                 item.id, because: failure.failure.message, at: now, first: .seconds(1), longest: .seconds(60))
         case .invalid: park(item, because: failure.failure.message, in: replica)
         }
+    }
+
+    private func retry(_ item: WorkItem, after failure: RequestFailure, in replica: Replica) {
+        replica.shard!.giveBack(
+            item.id, because: failure.failure.message, at: now, first: settings.workPause,
+            longest: settings.workPauseMax)
     }
 
     /// The receiver or handler accepted or refused it.
@@ -192,7 +192,7 @@ extension Engine {
 /// How a handler's attempt at an effect ended.
 public enum EffectEnd: Hashable, Sendable {
     case done
-    /// To be tried again: after exactly this long if the other side said so, otherwise after a pause that doubles.
+    /// To be tried again: after exactly this long if the other side asked for it, otherwise after a pause that doubles.
     case failed(_ reason: String, retryAfter: Span? = nil)
     /// Retrying does not help: it waits for an operator.
     case givenUp(String)
@@ -225,36 +225,28 @@ extension ShardWork {
 extension Engine {
     func listWork(_ pending: OpenRequest, _ replica: Replica, _ filter: WorkFilter?, after: UInt64, isParkedOnly: Bool)
     {
-        guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
+        guard let shard = replica.shard else { return reject(pending, .notLeader) }
         let items = shard.workItems(filter, after: after, isParkedOnly: isParkedOnly, limit: ShardWork.pageMax)
         let list = items.compactMap { ShardWork($0, shard.attempts(of: $0.id)) }
         respondOnceConfirmed(.json(list), after: replica.applied, for: pending, in: replica)
     }
 
     func settleWork(_ pending: OpenRequest, _ replica: Replica, _ work: UInt64, isDropped: Bool) {
-        guard replica.isShard else { return respond(to: pending.origin, .failed(.notLeader)) }
+        guard replica.isShard else { return reject(pending, .notLeader) }
         guard let item = replica.shard!.workItem(work) else {
-            return respond(
-                to: pending.origin,
-                .failed(
-                    RequestFailure(
-                        .invalid, .notFound,
-                        "\(replica.name)-\(work) is not waiting: it is done, or was never there")))
+            let message = "\(replica.name)-\(work) is not waiting: it is done, or was never there"
+            return reject(pending, RequestFailure(.invalid, .notFound, message))
         }
         guard isDropped || item.parked != nil else {
-            return respond(
-                to: pending.origin,
-                .failed(
-                    RequestFailure(
-                        .invalid, .conflict,
-                        "\(replica.name)-\(work) is not parked: it is tried again by itself")))
+            let message = "\(replica.name)-\(work) is not parked: it is tried again by itself"
+            return reject(pending, RequestFailure(.invalid, .conflict, message))
         }
         let last = replica.raft.lastIndex
         note(isDropped ? .drop(work) : .retry(work), in: replica)
         recordNotes()
         guard replica.raft.lastIndex > last else {
             // It is recorded as soon as the shard can append entries. Asking again gives the result.
-            return respond(to: pending.origin, .failed(.notLeader))
+            return reject(pending, .notLeader)
         }
         notice(
             isDropped

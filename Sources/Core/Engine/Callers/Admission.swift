@@ -4,10 +4,10 @@ internal import HoldfastPrimitives
 public import HoldfastProtocol
 internal import HoldfastShards
 
-/// Which requests this node takes on, and when (hazard floods).
+/// Which requests this node accepts, and when (hazard floods).
 ///
 /// An overloaded node must go on exchanging heartbeats and finish what it has begun. Otherwise its shards change owners
-/// and callers retry, which makes more work. So a turn takes new requests for a short time only, and the rest waits
+/// and callers retry, which makes more work. So a turn begins new requests for a short time only, and the rest waits
 /// here. A request that has waited too long is refused as *not committed* before it costs anything.
 struct Admission {
     /// Requests accepted and not yet answered, and their bytes, with those of finished answers that are not sent yet.
@@ -15,10 +15,10 @@ struct Admission {
     private(set) var bytes = 0
     /// Requests that arrived when the node had no time for them, each with its arrival time.
     private(set) var backlog: Deque<(pending: OpenRequest, since: Instant)> = []
-    /// Since `measuredSince`.
+    /// Requests from the backlog that were begun since `measuredSince`.
     private var begun = 0
     private var measuredSince = Instant.zero
-    /// Callers that were refused have retry times until then; there is no time for more before.
+    /// The latest retry time that a refused caller has got.
     private var bookedUntil = Instant.zero
 
     private static let measuredMax = 4_096
@@ -67,7 +67,7 @@ struct Admission {
 }
 
 extension Engine {
-    /// Takes a request made in this process; the answer comes with `token` in `EngineOutputs.localResponses`.
+    /// Accepts a request made in this process; the answer comes with `token` in `EngineOutputs.localResponses`.
     public func request(_ request: Request, token: UInt64) {
         admit(OpenRequest(request: request, origin: .local(token), arrived: now))
     }
@@ -78,17 +78,12 @@ extension Engine {
         guard
             admission.enter(
                 bytes: pending.origin.bytes, countMax: settings.pendingRequestsMax, bytesMax: settings.pendingBytesMax)
-        else {
-            return respond(to: pending.origin, .failed(.overloaded))
-        }
+        else { return reject(pending, .overloaded) }
         // Clients cannot use the numbers under which shards send each other messages.
         if case .command(let command) = pending.request, case .session(let session) = command.request,
-            session.isFromShard,
-            !pending.origin.isPeer
+            session.isFromShard, !pending.origin.isPeer
         {
-            return respond(
-                to: pending.origin,
-                .failed(RequestFailure(.invalid, .malformed, "a client cannot send in a shard's name")))
+            return reject(pending, .malformed("a client cannot send in a shard's name"))
         }
         begin(pending)
     }
@@ -104,7 +99,7 @@ extension Engine {
         dispatch(pending)
     }
 
-    /// Takes waiting requests until the turn's time is over; at least one.
+    /// Begins waiting requests until the turn's time is over; at least one.
     public func proceed() {
         repeat {
             guard let (pending, since) = admission.next() else { return }
@@ -115,7 +110,7 @@ extension Engine {
             }
             var failure = RequestFailure.overloaded
             failure.failure.retryAfterMilliseconds = admission.book(now: now).milliseconds
-            respond(to: pending.origin, .failed(failure))
+            reject(pending, failure)
         } while !isTurnOver()
     }
 }
@@ -155,7 +150,7 @@ struct Origin: Hashable {
     var caller: Caller
     /// Of the request, and of an answer that is not sent yet; included in `Admission.bytes`.
     var bytes = 0
-    /// Another node has a copy of the command that may still take effect, so the answer must not say that nothing
+    /// Another node has a copy of the command that may still take effect, so the answer must not claim that nothing
     /// happened.
     var isDoubtful = false
     /// How often it was moved from one node to another.

@@ -71,6 +71,8 @@ extension Engine {
 
     // MARK: Answering
 
+    func reject(_ pending: OpenRequest, _ failure: RequestFailure) { respond(to: pending.origin, .failed(failure)) }
+
     func respond(to origin: Origin, _ response: Response) {
         // No receiver accepts an answer longer than a frame.
         let bytes = response.payloadBytes

@@ -17,9 +17,7 @@ struct Clients {
     private var waiting: [(client: ClientID, answers: ClientAnswers)] = []
     private var positions: [ClientID: Int] = [:]
 
-    mutating func connected(_ client: ClientID, name: String?) {
-        names[client] = name
-    }
+    mutating func connected(_ client: ClientID, name: String?) { names[client] = name }
 
     mutating func disconnected(_ client: ClientID) {
         names[client] = nil
@@ -57,7 +55,7 @@ struct Clients {
 
 /// One client's answers of one turn, split into frames.
 ///
-/// The client decides how many there are and how long: a frame of 2 MiB holds 90,000 questions.
+/// The client decides how many there are and how long: a frame of 2 MiB can have 90,000 questions.
 struct ClientAnswers {
     private var closed: [[UInt8]] = []
     private var closedBytes = 0
@@ -136,16 +134,12 @@ extension Engine {
             } else if case .cluster(.directory(let body)) = request {
                 request = attributed(body, to: name)
             }
-            admit(
-                OpenRequest(
-                    request: request, origin: .client(client, correlation: correlation), arrived: now))
+            admit(OpenRequest(request: request, origin: .client(client, correlation: correlation), arrived: now))
         }
     }
 
     /// - Parameter name: the name in its certificate; nil without one.
-    public func clientConnected(_ client: ClientID, name: String? = nil) {
-        clients.connected(client, name: name)
-    }
+    public func clientConnected(_ client: ClientID, name: String? = nil) { clients.connected(client, name: name) }
 
     /// A client is gone. Its proposed commands go on without an answer.
     public func clientDisconnected(_ client: ClientID) {

@@ -111,10 +111,6 @@ extension RequestFailure {
         "disk writes of the shard's owner are stalled, and no other replica has taken over yet; nothing happened. Is "
             + "another process holding a lock on its journal?", retryAfterMilliseconds: 500)
 
-    static let stopping = RequestFailure(
-        .notCommitted, .unavailable, "the node is shutting down; nothing happened. Ask another node.",
-        retryAfterMilliseconds: 20)
-
     static let joining = RequestFailure(
         .notCommitted, .unavailable,
         "the node has not joined its cluster yet; nothing happened. Ask another node.",
@@ -135,8 +131,6 @@ extension RequestFailure {
         "the program's code crashes the process that answers this query, so it is not answered; nothing happened. Fix the entity's code, or "
             + "ask something else. The same query of this entity is refused for ten minutes.")
 
-    static func fatal(_ message: String) -> RequestFailure { RequestFailure(.invalid, .fatal, message) }
-
     static let uncommitted = RequestFailure(
         .unknown, .timedOut,
         "a majority of the shard's replicas did not confirm the command in time; it may yet take effect. "
@@ -146,16 +140,14 @@ extension RequestFailure {
         .notCommitted, .timedOut,
         "a majority of the shard's replicas did not answer in time; nothing happened. Send it again.")
 
-    static func malformed(_ error: MalformedBytes) -> RequestFailure {
-        RequestFailure(.invalid, .malformed, "the request cannot be read: \(error)")
-    }
+    static func malformed(_ message: String) -> RequestFailure { RequestFailure(.invalid, .malformed, message) }
 
     static func invalidEntityID(_ id: [UInt8]) -> RequestFailure {
         let reason =
             Limits.entityIDBytes.contains(id.count)
             ? "it is not UTF-8"
             : "it has \(id.count) bytes of UTF-8; 1 to \(Limits.entityIDBytes.upperBound) are allowed"
-        return RequestFailure(.invalid, .malformed, "the entity id cannot be used: \(reason)")
+        return .malformed("the entity id cannot be used: \(reason)")
     }
 
     static func unregistered(_ kind: String) -> RequestFailure {

@@ -11,42 +11,42 @@ public struct FeedWalk {
     private let hasErasures: Bool
     private let form: EventForm?
     private let limit: Int
-    private var place: LogCursor
+    private var cursor: LogCursor
     private var page = FeedPageWriter()
     /// Whether the last entry has more events than there was room for.
-    private var isCut = false
+    private var isTruncated = false
     /// Cached, as one caller often has many entries in a row.
     private var caller: (metadata: [UInt8], name: String) = ([], "")
 
     /// Whether the page is full and further entries need not be read.
-    public var isFull: Bool { isCut || page.count >= limit }
+    public var isFull: Bool { isTruncated || page.count >= limit }
 
-    /// - Parameter place: the walk begins after it.
-    public init(_ selection: EventSelection, from place: LogCursor) { self.init(selection, from: place, as: nil) }
+    /// - Parameter cursor: the walk begins after it.
+    public init(_ selection: EventSelection, from cursor: LogCursor) { self.init(selection, from: cursor, as: nil) }
 
     /// - Parameter form: nil to show events as they are stored.
-    package init(_ selection: EventSelection, from place: LogCursor, as form: EventForm?) {
+    package init(_ selection: EventSelection, from cursor: LogCursor, as form: EventForm?) {
         self.form = form
         types = Set(selection.types).subtracting([FeedEvent.erased])
         hasErasures = selection.types.contains(FeedEvent.erased)
         limit = Int(min(selection.limit, EventSelection.limitMax))
-        self.place = place
+        self.cursor = cursor
     }
 
-    /// Takes the next entry: each index once, in order.
+    /// Reads the next entry: each index once, in order.
     public mutating func take(_ entry: Entry) {
         let end = LogCursor(index: entry.index, term: entry.term)
         // An unreadable record was stored as it came; it has no events that anyone could read.
         if entry.type == .record {
-            isCut = !entry.payload.withUnsafeBytes { payload in
-                BorrowedRecord(payload).map { take($0, entry, end) } ?? true
+            isTruncated = !entry.payload.withUnsafeBytes { payload in
+                BorrowedRecord(payload).map { add($0, entry, end) } ?? true
             }
         }
-        if !isCut { place = end }
+        if !isTruncated { cursor = end }
     }
 
     /// - Returns: whether there was room for all of its events.
-    private mutating func take(_ record: BorrowedRecord, _ entry: Entry, _ end: LogCursor) -> Bool {
+    private mutating func add(_ record: BorrowedRecord, _ entry: Entry, _ end: LogCursor) -> Bool {
         var number = 0
         // A record without an entity has no events.
         if record.entity.isEmpty {
@@ -75,7 +75,7 @@ public struct FeedWalk {
         _ event: [UInt8], _ number: Int, of record: BorrowedRecord, _ end: LogCursor, _ version: UInt32,
         as form: EventForm
     ) -> Bool {
-        guard number >= Int(place.passed) else { return true }
+        guard number >= Int(cursor.passed) else { return true }
         let parts: [[UInt8]]
         do throws(JSONError) {
             parts = try form.read(event, of: version).filter { $0.withUnsafeBytes(isWanted) }
@@ -85,7 +85,7 @@ public struct FeedWalk {
             guard types.isEmpty || name.map(form.stored(as: types).contains) ?? true else { return true }
             return event.withUnsafeBytes { add($0, number, of: record, end) }
         }
-        // A page has all parts or none, as no place is between them. If they are more than the limit, they are alone.
+        // No cursor points between parts, so a page has all or none. It exceeds the limit only if they are alone.
         guard parts.isEmpty || page.count == 0 || page.count + parts.count <= limit else { return false }
         for part in parts { part.withUnsafeBytes { write($0, number, of: record, end, form.version) } }
         return true
@@ -98,7 +98,7 @@ public struct FeedWalk {
     private mutating func add(
         _ event: UnsafeRawBufferPointer, _ number: Int, of record: BorrowedRecord, _ end: LogCursor
     ) -> Bool {
-        guard number >= Int(place.passed) else { return true }
+        guard number >= Int(cursor.passed) else { return true }
         guard page.count < limit else { return false }
         write(event, number, of: record, end, record.details?.version ?? 1)
         return true
@@ -117,13 +117,13 @@ public struct FeedWalk {
             entity: record.entity, revision: record.firstRevision &+ UInt64(number), place: end,
             recordedAt: record.recordedAt, requestKey: key,
             event: event, version: version, caller: record.details == nil ? "" : caller.name)
-        place.passed = UInt32(clamping: number + 1)
+        cursor.passed = UInt32(clamping: number + 1)
     }
 
     /// The `FeedPage`, encoded.
     /// - Parameter through: the last entry that is committed.
     public consuming func encodedPage(through: LogIndex) -> [UInt8] {
-        page.finish(through: place, isLast: !isCut && place.index >= through, standing: .there)
+        page.finish(through: cursor, isLast: !isTruncated && cursor.index >= through, standing: .there)
     }
 }
 
@@ -147,9 +147,9 @@ extension FeedEvent {
     fileprivate static func erasures(in entry: Entry) -> [[UInt8]] {
         guard let record = try? EntryRecord(encoded: entry.payload) else { return [] }
         return record.erasures.compactMap { erasure in
-            let told = ErasureNotice(
+            let notice = ErasureNotice(
                 entity: String(erasure.entity, radix: 16), pepper: erasure.pepper, entries: erasure.indexes)
-            return try? JSON.encode([erased: told])
+            return try? JSON.encode([erased: notice])
         }
     }
 }

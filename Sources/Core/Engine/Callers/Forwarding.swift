@@ -51,14 +51,14 @@ struct ForwardedRequests {
     mutating func add(_ item: Forwarded) -> UInt64 {
         defer { next += 1 }
         items[next] = item
-        loads[item.to] = (loads[item.to] ?? ForwardLoad()).adding(1, item.origin.bytes)
+        loads[item.to, default: ForwardLoad()].add(1, bytes: item.origin.bytes)
         return next
     }
 
     mutating func take(_ id: UInt64) -> Forwarded? {
         guard let item = items.removeValue(forKey: id) else { return nil }
-        let load = loads[item.to]?.adding(-1, -item.origin.bytes)
-        loads[item.to] = load?.count == 0 ? nil : load
+        loads[item.to]?.add(-1, bytes: -item.origin.bytes)
+        if loads[item.to]?.count == 0 { loads[item.to] = nil }
         return item
     }
 
@@ -73,9 +73,7 @@ struct ForwardLoad: Equatable {
     var count = 0
     var bytes = 0
 
-    func adding(_ count: Int, _ bytes: Int) -> ForwardLoad {
-        ForwardLoad(count: self.count + count, bytes: self.bytes + bytes)
-    }
+    mutating func add(_ count: Int, bytes: Int) { (self.count, self.bytes) = (self.count + count, self.bytes + bytes) }
 }
 
 struct Forwarded {
@@ -129,14 +127,14 @@ extension Engine {
     func forward(_ pending: OpenRequest, to group: GroupID) {
         guard pending.hops < Self.hopsMax, let target = target(for: group) else {
             let kind = pending.request.kind
-            return respond(to: pending.origin, .failed(kind.map(isRun) ?? true ? .noOwner : .noRunner(of: kind!)))
+            return reject(pending, kind.map(isRun) ?? true ? .noOwner : .noRunner(of: kind!))
         }
         forward(pending, to: target, of: group)
     }
 
     func forward(_ pending: OpenRequest, to target: NodeID, of group: GroupID) {
         guard forwarded.hasRoom(for: pending.origin, at: target, settings) else {
-            return respond(to: pending.origin, .failed(.overloaded))
+            return reject(pending, .overloaded)
         }
         tally.forwarded += 1
         let id = forwarded.add(

@@ -61,12 +61,13 @@ struct OpenRead {
     var isInquiry = false
 }
 
-/// The entities whose commits the shell wants to hear of.
+/// The entities whose commits the shell wants reported.
 struct Watches {
     fileprivate var entities: Set<WatchedEntity> = []
 
     var isEmpty: Bool { entities.isEmpty }
 }
+
 extension Engine {
     func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin) {
         let (isInquiry, needsLog) =
@@ -117,9 +118,7 @@ extension Engine {
     }
 
     /// The replica is given up: what the journal reads from now on does not belong to this request any more.
-    func abandonReads(of group: GroupID) {
-        abandonReads(.moving) { $0.group == group }
-    }
+    func abandonReads(of group: GroupID) { abandonReads(.moving) { $0.group == group } }
 
     /// From now on `EngineOutputs.changes` reports this entity's commits, where this node has a replica of its shard.
     /// An empty id stands for all entities of the kind.
@@ -127,7 +126,7 @@ extension Engine {
 
     public func unwatch(_ entity: WatchedEntity) { watches.entities.remove(entity) }
 
-    func tell(of entity: [UInt8], in replica: Replica) {
+    func reportChange(of entity: [UInt8], in replica: Replica) {
         let entity = WatchedEntity(kind: replica.kind, entity: entity)
         if watches.entities.contains(entity) { outputs.changes.append(entity) }
         let all = WatchedEntity(kind: replica.kind, entity: [])

@@ -11,25 +11,25 @@ extension Engine {
             return forward(pending, to: inquiry.node, of: inquiry.group)
         }
         guard inquiry.node == node, let replica = replica(inquiry.group), !replica.isInstalling else {
-            return respond(to: pending.origin, .failed(.noReplica(inquiry, on: node)))
+            return reject(pending, .noReplica(inquiry, on: node))
         }
         let committed = min(replica.raft.commit, replica.raft.durableIndex)
         switch inquiry.question {
         case .standing:
-            let standing = ReplicaStatus(
+            let status = ReplicaStatus(
                 term: replica.raft.term, isLeader: replica.servingTerm != nil, first: replica.raft.firstAvailable,
                 committed: committed)
-            respond(to: pending.origin, .json(standing))
+            respond(to: pending.origin, .json(status))
         // Only durable entries can be compared with the disk.
         case .entries(let from, let through) where from > .zero && from <= through && through <= committed:
             read(.entries(from: from, through: through), of: replica, for: pending.origin)
         case .digest(let from, let through) where from > .zero && from <= through && through <= committed:
             read(.digest(from: from, through: through), of: replica, for: pending.origin)
         case .entries(_, let through), .digest(_, let through):
-            respond(to: pending.origin, .failed(.notHere(through, committed: committed)))
+            reject(pending, .notHere(through, committed: committed))
         case .checkpoint(let offset): read(.checkpoint(offset: offset), of: replica, for: pending.origin)
         case .states(let index, let after): read(.states(at: index, after: after), of: replica, for: pending.origin)
-        case .remake(let entities): remake(entities, pending, replica)
+        case .remake(let entities): rebuild(entities, pending, replica)
         case .hold(let backup, let milliseconds): fence(replica, for: backup, milliseconds, pending)
         case .release(let backup): unfence(replica, for: backup, pending)
         }
@@ -50,7 +50,6 @@ extension RequestFailure {
             .invalid, Failure.Code("not-here"),
             "entry \(index) is not committed and on this disk: that goes to \(committed)")
     }
-
 }
 
 /// Suspends a shard's commands for a moment, so that a backup has all shards as of one moment.
@@ -106,7 +105,7 @@ extension Engine {
 
     private func refuseFence(_ pending: OpenRequest, _ reason: String) {
         let message = "the shard's commands cannot be suspended for the backup: \(reason)"
-        respond(to: pending.origin, .failed(RequestFailure(.invalid, Failure.Code("cut-broken"), message)))
+        reject(pending, RequestFailure(.invalid, Failure.Code("cut-broken"), message))
     }
 }
 

@@ -17,11 +17,9 @@ extension Engine {
     func enqueue(_ pending: OpenRequest, in replica: Replica) {
         // Nobody knows when a lost majority will return.
         if replica.majority.isLost {
-            return respond(to: pending.origin, .failed(.noMajority(replica, lost: lostVoters(of: replica))))
+            return reject(pending, .noMajority(replica, lost: lostVoters(of: replica)))
         }
-        guard replica.callers.enqueue(pending, settings) else {
-            return respond(to: pending.origin, .failed(.overloaded))
-        }
+        if !replica.callers.enqueue(pending, settings) { reject(pending, .overloaded) }
     }
 
     func dispatch(_ pending: OpenRequest) {
@@ -38,17 +36,15 @@ extension Engine {
 
     private func dispatch(_ pending: OpenRequest, kind: String, entity: [UInt8], isLocal: Bool) {
         guard Limits.entityIDBytes.contains(entity.count), isUTF8(entity) else {
-            return respond(to: pending.origin, .failed(.invalidEntityID(entity)))
+            return reject(pending, .invalidEntityID(entity))
         }
-        guard let group = router.group(kind: kind, entity: entity) else {
-            return denyKind(kind, pending)
-        }
+        guard let group = router.group(kind: kind, entity: entity) else { return denyKind(kind, pending) }
         dispatch(pending, to: group, isLocal: isLocal)
     }
 
     func dispatch(_ pending: OpenRequest, to group: GroupID, isLocal: Bool) {
         guard let replica = replica(group) else { return forward(pending, to: group) }
-        if pending.work != nil, replica.servingTerm == nil { return respond(to: pending.origin, .failed(.moving)) }
+        if pending.work != nil, replica.servingTerm == nil { return reject(pending, .moving) }
         if replica.isInstalling { return enqueue(pending, in: replica) }
         if isLocal, pending.request.needsCode ? mayServe(replica) : knowsForm(of: replica) {
             return askLocally(pending, replica)
@@ -58,7 +54,7 @@ extension Engine {
         enqueue(pending, in: replica)
     }
 
-    /// Only the coordinator can know that a kind does not exist: any other node may not have heard of it yet.
+    /// Only the coordinator can know that a kind does not exist: any other node may have an older directory.
     func denyKind(_ kind: String, _ pending: OpenRequest) {
         guard let directory = directoryReplica, directory.servingTerm != nil else {
             return forward(pending, to: .directory)
@@ -74,8 +70,7 @@ extension Engine {
     func submit(_ pending: OpenRequest, to replica: Replica) {
         if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
         switch pending.request {
-        case .command(let command):
-            decide(command, pending, replica)
+        case .command(let command): decide(command, pending, replica)
         case .query(let query): ask(query, pending, replica, isLocal: false)
         case .history(let history):
             if let failure = erased(history, replica) {
@@ -87,7 +82,7 @@ extension Engine {
         }
     }
 
-    func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
+    private func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let request = screen(command, pending, replica)
@@ -99,7 +94,7 @@ extension Engine {
         span?.end(nil)
         switch submission {
         case .propose where disk.isImpaired && !settings.broken.contains(.ignoreFullDisk):
-            respond(to: pending.origin, .failed(disk.failure))
+            reject(pending, disk.failure)
         case .propose(let record):
             switch replica.raft.propose(.record, record.payload, into: &replica.outputs) {
             case .appended(let index, let term):
@@ -109,8 +104,8 @@ extension Engine {
                     disk.after.spans.append(traces.start("flush", commit))
                 }
                 touch(replica)
-            case .overloaded: respond(to: pending.origin, .failed(.overloaded))
-            case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
+            case .overloaded: reject(pending, .overloaded)
+            case .notLeader, .transferring: reject(pending, .moving)
             }
         case .answer(let answer, let after):
             if answer.outcome.isRefusal {
@@ -130,7 +125,7 @@ extension Engine {
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: command.entity, failure.message, replica) }
             if failure.code == .overloaded { makeRoom(in: replica) }
-            respond(to: pending.origin, .failed(RequestFailure(rejection: failure, by: replica.shard)))
+            reject(pending, RequestFailure(rejection: failure, by: replica.shard))
         }
     }
 
@@ -142,9 +137,9 @@ extension Engine {
 
     /// Room is made when entries are applied, and if every request is refused there are none. So append one.
     private func makeRoom(in replica: Replica) {
-        guard !disk.isImpaired,
-            let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt())
-        else { return }
+        guard !disk.isImpaired, let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt()) else {
+            return
+        }
         _ = propose(payload, in: replica)
     }
 
@@ -157,7 +152,7 @@ extension Engine {
 
     private func askLocally(_ pending: OpenRequest, _ replica: Replica) {
         if case .history(let history) = pending.request {
-            if let failure = erased(history, replica) { return respond(to: pending.origin, .failed(failure)) }
+            if let failure = erased(history, replica) { return reject(pending, failure) }
             return load(history, for: pending.origin, from: replica)
         }
         if case .shard(let question) = pending.request { return load(question, for: pending.origin, from: replica) }
@@ -184,10 +179,9 @@ extension Engine {
         case .reject(let failure):
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: query.entity, failure.message, replica) }
-            respond(to: pending.origin, .failed(RequestFailure(rejection: failure)))
+            reject(pending, RequestFailure(rejection: failure))
         }
     }
-
 }
 
 extension Request {
@@ -246,9 +240,7 @@ extension Engine {
     /// The journal has read what was asked for, and waiting requests go on.
     ///
     /// - Parameter isCheckpoint: as in `EngineOutputs.StateLoad`.
-    public func loaded(
-        _ group: GroupID, _ requests: [LoadRequest], _ results: [LoadResult], isCheckpoint: Bool
-    ) {
+    public func loaded(_ group: GroupID, _ requests: [LoadRequest], _ results: [LoadResult], isCheckpoint: Bool) {
         guard let replica = replica(group), replica.isShard else { return }
         precondition(requests.count == results.count, "\(requests.count) loads, \(results.count) results")
         for (request, result) in zip(requests, results) {
@@ -265,7 +257,7 @@ extension Engine {
             return fail("the journal's state of group \(group) and its log do not fit: \(error)")
         }
         crashGuard.didRun()
-        if request.isRebuild { remade(request, result, replica) }
+        if request.isRebuild { rebuildLoaded(request, result, replica) }
         // Before the next item is accepted: together they may need more room than there is.
         for pending in replica.callers.takeParked(request) { dispatch(pending) }
         if replica.migration.isUnderWay { migrationLoaded(request.entity, result, replica) }

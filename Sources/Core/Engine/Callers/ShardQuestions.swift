@@ -11,7 +11,8 @@ extension Engine {
     func dispatch(_ pending: OpenRequest, _ question: ShardQuestion) {
         guard let kind = router.kinds[question.kind] else { return denyKind(question.kind, pending) }
         guard question.shard < UInt32(clamping: kind.shards) else {
-            return respond(to: pending.origin, .failed(.noShard(question.shard, of: kind.name, count: kind.shards)))
+            let message = "“\(kind.name)” has \(kind.shards) shards, from 0 on; there is no shard \(question.shard)"
+            return reject(pending, .malformed(message))
         }
         dispatch(pending, to: GroupID(kind.firstGroup.rawValue + question.shard), isLocal: question.isLocal)
     }
@@ -21,12 +22,11 @@ extension Engine {
         switch question.topic {
         case .entities(let selection):
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
-        case .events: break
+        case .events, .traces: break
         case .work(let after, let isParkedOnly):
             return listWork(pending, replica, question.workFilter, after: after, isParkedOnly: isParkedOnly)
         case .settle(let work, let isDropped): return settleWork(pending, replica, work, isDropped: isDropped)
         case .code: return answerVersions(pending, replica)
-        case .traces: break
         case .erase(let entity, let traces): return erase(entity, traces, pending, replica)
         case .erasure(let index): return answerErasureProgress(index, pending, replica)
         case .activate(let version, let isDryRun): return activate(version, isDryRun: isDryRun, pending, replica)
@@ -44,9 +44,7 @@ extension Engine {
     private func prefetch(_ selection: EntitySelection, _ replica: Replica) -> LoadRequest? {
         guard let loads = replica.shard?.loadsForListing(limit: Self.listingLoadsMax, where: selection.takes),
             let last = loads.last
-        else {
-            return nil
-        }
+        else { return nil }
         for load in loads.dropLast() { want(load, replica) }
         return last
     }
@@ -73,8 +71,8 @@ extension Engine {
             if selection.start == .end || selection.start == .after(end) {
                 return respond(to: origin, .document(FeedPage(through: end, isLast: true).encoded()))
             }
-            if case .after(let place) = selection.start,
-                place.index > end.index || (place.index == end.index && place.term != end.term)
+            if case .after(let cursor) = selection.start,
+                cursor.index > end.index || (cursor.index == end.index && cursor.term != end.term)
             {
                 return respond(
                     to: origin, .document(FeedPage(through: end, isLast: true, standing: .otherLog).encoded()))
@@ -84,68 +82,54 @@ extension Engine {
     }
 }
 
-extension RequestFailure {
-    fileprivate static func noShard(_ shard: UInt32, of kind: String, count: Int) -> RequestFailure {
-        RequestFailure(.invalid, .malformed, "“\(kind)” has \(count) shards, from 0 on; there is no shard \(shard)")
-    }
-}
-
 /// Erases entities, and reports which replicas have removed them from their journals.
 extension Engine {
     func erase(_ entity: [UInt8], _ traces: [UInt8], _ pending: OpenRequest, _ replica: Replica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        guard !disk.isImpaired else { return respond(to: pending.origin, .failed(disk.failure)) }
+        guard !disk.isImpaired else { return reject(pending, disk.failure) }
         guard let traces = try? JSON.decode(ShardMachine.Traces.self, from: traces) else {
-            return respond(
-                to: pending.origin,
-                .failed(RequestFailure(.invalid, .malformed, "the traces of the entity cannot be read")))
+            return reject(pending, .malformed("the traces of the entity cannot be read"))
         }
         let (through, last) = (LogIndex(traces.through), replica.raft.lastIndex)
         // Later events must still be in memory; otherwise the caller asks for the traces again.
         guard through <= last, replica.raft.snapshotPoint(at: through) != nil else {
-            let words =
+            let message =
                 "the shard has gone on too far since the entity's traces were looked up; nothing was erased: look them up again"
-            return respond(to: pending.origin, .failed(RequestFailure(.invalid, .conflict, words)))
+            return reject(pending, RequestFailure(.invalid, .conflict, message))
         }
         let later = through < last ? replica.raft.entries(from: through.next, through: last) : []
         switch replica.shard!.submitErasure(of: entity, traces, later: later, wall: time, at: now, salt: salt()) {
         case .propose(let record):
             guard let (index, term) = propose(record.payload, in: replica) else {
-                return respond(to: pending.origin, .failed(.moving))
+                return reject(pending, .moving)
             }
             replica.shard!.proposed(record, at: index, term: term)
             notice("erases an entity", group: replica.group)
-            tell(
-                ErasureReceipt(index: index, term: term, revision: replica.shard!.newestRevision(of: entity)),
-                after: index, pending, replica)
+            let receipt = ErasureReceipt(index: index, term: term, revision: replica.shard!.newestRevision(of: entity))
+            respondOnceConfirmed(.json(receipt), after: index, for: pending, in: replica)
         case .done(let earlier):
-            tell(
-                ErasureReceipt(index: earlier.index, term: earlier.term, revision: earlier.revision),
-                after: replica.applied, pending, replica)
+            let receipt = ErasureReceipt(index: earlier.index, term: earlier.term, revision: earlier.revision)
+            respondOnceConfirmed(.json(receipt), after: replica.applied, for: pending, in: replica)
         case .needs(let load): park(pending, load, replica)
-        case .reject(let failure): respond(to: pending.origin, .failed(RequestFailure(rejection: failure)))
-        case .answer, .attach, .mustBeTried: respond(to: pending.origin, .failed(.moving))
+        case .reject(let failure): reject(pending, RequestFailure(rejection: failure))
+        case .answer, .attach, .mustBeTried: reject(pending, .moving)
         }
-    }
-
-    private func tell(_ receipt: some Encodable, after index: LogIndex, _ pending: OpenRequest, _ replica: Replica) {
-        respondOnceConfirmed(.json(receipt), after: index, for: pending, in: replica)
     }
 
     /// A member that has a checkpoint behind the erasure has removed everything before it from its journal.
     func answerErasureProgress(_ index: LogIndex, _ pending: OpenRequest, _ replica: Replica) {
-        var standing = ErasureProgress(clean: [], pending: [])
+        var progress = ErasureProgress(clean: [], pending: [])
         for member in replica.raft.configuration.members {
             if replica.checkpoints.written(on: member, seenFrom: node) >= index {
-                standing.clean.append(member)
+                progress.clean.append(member)
             } else {
                 let isHere = member == node || isFit(member)
-                standing.pending.append(
+                progress.pending.append(
                     ErasureProgress.PendingNode(
                         node: member, reason: isHere ? "it has not wiped its journal yet" : "it cannot be reached"))
             }
         }
-        tell(standing, after: replica.applied, pending, replica)
+        respondOnceConfirmed(.json(progress), after: replica.applied, for: pending, in: replica)
     }
 
     /// The caller asks for events from before the erasure.

@@ -52,10 +52,7 @@ struct WaitingCallers {
     }
 
     /// Nobody waits for a commit any more.
-    mutating func takeEntries() -> Deque<Waiter> {
-        defer { entries.removeAll() }
-        return entries
-    }
+    mutating func takeEntries() -> Deque<Waiter> { exchange(&entries, with: []) }
 
     // MARK: For proof that the replica leads
 
@@ -75,10 +72,7 @@ struct WaitingCallers {
 
     mutating func confirm(_ answers: [UnconfirmedAnswer]) { confirmed += answers }
 
-    mutating func takeConfirmed() -> [UnconfirmedAnswer] {
-        defer { confirmed = [] }
-        return confirmed
-    }
+    mutating func takeConfirmed() -> [UnconfirmedAnswer] { exchange(&confirmed, with: []) }
 
     mutating func closeRound() { if let last = rounds.indices.last { rounds[last].isOpen = false } }
 
@@ -107,6 +101,7 @@ struct WaitingCallers {
 
     /// Whether the journal is being asked for anything already.
     var wantsLoads: Bool { !loadsWanted.isEmpty }
+    var parkedCount: Int { parked.values.reduce(0) { $0 + $1.count } }
 
     /// - Returns: false if it is being loaded already.
     mutating func want(_ load: LoadRequest) -> Bool {
@@ -123,10 +118,7 @@ struct WaitingCallers {
 
     mutating func takeParked(_ load: LoadRequest) -> [OpenRequest] { parked.removeValue(forKey: load) ?? [] }
 
-    mutating func takeLoads() -> [LoadRequest] {
-        defer { loadsWanted.removeAll() }
-        return loadsWanted
-    }
+    mutating func takeLoads() -> [LoadRequest] { exchange(&loadsWanted, with: []) }
 
     // MARK: For an owner
 
@@ -153,7 +145,7 @@ struct WaitingCallers {
         return expired
     }
 
-    /// Everybody who waits, for the counts of the node.
+    /// Everybody who waits, to check the node's counts.
     var origins: [Origin] {
         entries.map(\.origin) + rounds.flatMap { $0.answers.map(\.origin) } + confirmed.map(\.origin)
             + parked.values.flatMap { $0.map(\.origin) } + queue.map(\.origin)

@@ -408,8 +408,8 @@ struct Suspects {
 
 /// Processes that were lost and may have been executing something that this node does not know.
 ///
-/// Until such a process is back and reports what it executed, or for ten minutes, each execution that it may have had is
-/// tried once.
+/// Until such a process is back and reports what it executed, or for ten minutes, each execution that it may have had
+/// is tried once.
 private struct LostProcesses {
     private static let memory: Span = .seconds(600)
     private static let harmlessMax = 65_536

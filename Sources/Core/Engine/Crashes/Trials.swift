@@ -99,7 +99,7 @@ public enum TrialEnd: Hashable, Sendable {
     /// This many executions returned; the next one did not.
     ///
     /// - Parameter isProof: a trap in that execution's code, or its use of too much processor time, ended the copy. Any
-    ///   other end (killed from outside, stuck without using the processor, an exit) proves nothing about the execution.
+    ///   other end (killed from outside, stuck without using the processor, an exit) proves nothing.
     case ended(after: Int, isProof: Bool)
     /// The system cannot fork this process now.
     case impossible
@@ -134,7 +134,7 @@ extension Engine {
     func screen(_ query: EntityQuery, on view: StateView, _ pending: OpenRequest, _ replica: Replica) -> Bool {
         let wasRunning = crashGuard.wasRunning(Execution(query), now: now)
         if pending.trial == .fatal || (wasRunning && crashGuard.isRefused(Execution(query), now: now)) {
-            respond(to: pending.origin, .failed(.fatalQuery))
+            reject(pending, .fatalQuery)
             return false
         }
         let isKnown = wasRunning || query.attempt == .afterLoss
@@ -224,7 +224,7 @@ extension Engine {
         case .harmless:
             pending.trial = .survived
             begin(pending)
-        case .unclear: respond(to: pending.origin, .failed(.untried))
+        case .unclear: reject(pending, .untried)
         case .crashes(let alike):
             broadcast(.crashNotice(.suspect(execution)))
             if let replica = replica(keeping: pending.request) {
@@ -247,9 +247,7 @@ extension Engine {
         switch conclusion {
         case .harmless: accept(group, request, result, .survived)
         case .unclear:
-            for pending in replica(group)?.callers.takeParked(request) ?? [] {
-                respond(to: pending.origin, .failed(.untried))
-            }
+            for pending in replica(group)?.callers.takeParked(request) ?? [] { reject(pending, .untried) }
         case .crashes:
             broadcast(.crashNotice(.suspect(execution)))
             notice("quarantines an entity whose state crashes the process that loads it", group: group)

@@ -82,7 +82,7 @@ struct Coordinator {
         return isCoordinator
     }
 
-    /// A coordinator that was paused has heard from nobody, which says nothing about them.
+    /// A coordinator that was paused has received nothing, which is no evidence against the members.
     mutating func resumed(now: Instant) { if since != nil { since = now } }
 
     /// Whether the group's leader still repeats its report. One that has lost its majority steps down without a successor.
@@ -153,7 +153,7 @@ extension Engine {
         let readsDigests = target == node || peers[target].map { $0.version >= FormatVersion.third } ?? false
         if due == .everything {
             repeatKinds()
-            tellZone(to: target)
+            sendZone(to: target)
             migrateFormat()
             if !readsDigests { reporter.repeatAll() }
         }
@@ -196,7 +196,7 @@ extension Engine {
         if case .transfer(let peer) = order.action, !mayServe(replica, on: peer) { return }
         guard validity == .obey || settings.broken.contains(.obeyUnsafeOrders) else { return }
         step(replica) { raft, outputs in
-            // A refusal means that the group has changed; the next report tells the coordinator.
+            // A refusal means that the group has changed; the next report shows that.
             switch order.action {
             case .addLearner(let peer): _ = try? raft.changeConfiguration(.addLearner(peer), into: &outputs)
             case .promote(let peer): _ = try? raft.changeConfiguration(.promote(peer), into: &outputs)
@@ -258,8 +258,7 @@ extension Engine {
         for peer in peers.order {
             let link = peers[peer]!
             let silence =
-                link.isConnected && !link.isSuspected
-                ? now - (link.lastHeard ?? since) : now - max(since, link.lastHeard ?? since)
+                peers.isInReach(peer) ? now - (link.lastHeard ?? since) : now - max(since, link.lastHeard ?? since)
             nodes.append(
                 NodeReport(
                     node: peer, silence: silence, heardFor: link.heardSince.map { now - $0 } ?? .zero,
@@ -322,5 +321,5 @@ extension Engine {
         return status
     }
 
-    private func isReachable(_ peer: NodeID) -> Bool { peer == node || peers.isInReach(peer) }
+    func isReachable(_ peer: NodeID) -> Bool { peer == node || peers.isInReach(peer) }
 }

@@ -67,6 +67,12 @@ struct DirectoryMachine {
 
     func encoded() -> [UInt8] { Self.encode(committed) }
 
+    static func record(of events: [DirectoryEvent], at time: WallTime) -> EntryRecord {
+        EntryRecord(
+            entity: [], firstRevision: 0, events: encode(events), request: nil, fingerprint: 0, reply: [],
+            recordedAt: time)
+    }
+
     static func encode(_ value: some Encodable) -> [UInt8] {
         do { return try JSON.encode(value) } catch {
             // Numbers, text and lists of them always encode.
@@ -84,17 +90,15 @@ extension Engine {
             let isMember = directory?.member(node) != nil
             respond(to: pending.origin, isMember ? .json(clusterMap()) : .failed(.joining))
         case .openSession:
-            respond(to: pending.origin, .failed(RequestFailure(.invalid, .malformed, "sessions need not be opened")))
+            reject(pending, .malformed("sessions need not be opened"))
         case .replica(let inquiry): dispatch(pending, inquiry)
         case .status, .directory:
             if case .directory(let body) = request, let step = try? JSON.decode(RecoveryRequest.self, from: body) {
                 return dispatch(pending, step)
             }
-            guard let replica = directoryReplica else { return respond(to: pending.origin, .failed(.noOwner)) }
+            guard let replica = directoryReplica else { return reject(pending, .noOwner) }
             if replica.servingTerm == nil {
-                if let leader = replica.raft.leader, leader != node {
-                    return forward(pending, to: .directory)
-                }
+                if let leader = replica.raft.leader, leader != node { return forward(pending, to: .directory) }
                 return enqueue(pending, in: replica)
             }
             // A founder that has not yet written its first entry knows nothing about a cluster.
@@ -107,7 +111,7 @@ extension Engine {
 
     private func answerAsCoordinator(_ pending: OpenRequest, _ request: ClusterRequest, _ replica: Replica) {
         guard case .directory(let body) = request else {
-            guard let status = clusterStatus() else { return respond(to: pending.origin, .failed(.noOwner)) }
+            guard let status = clusterStatus() else { return reject(pending, .noOwner) }
             return respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
         }
         if let request = try? JSON.decode(OperatorLogRequest.self, from: body) {
@@ -116,9 +120,7 @@ extension Engine {
         do {
             decide(try JSON.decode(DirectoryCommand.self, from: body), pending, replica)
         } catch {
-            respond(
-                to: pending.origin,
-                .failed(RequestFailure(.invalid, .malformed, "the directory command cannot be read: \(error)")))
+            reject(pending, .malformed("the directory command cannot be read: \(error)"))
         }
     }
 
@@ -168,16 +170,14 @@ extension Engine {
             return respondOnceConfirmed(
                 .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
         }
-        let record = EntryRecord(
-            entity: [], firstRevision: 0, events: DirectoryMachine.encode(events), request: nil, fingerprint: 0,
-            reply: [], recordedAt: wall)
+        let record = DirectoryMachine.record(of: events, at: wall)
         switch replica.raft.propose(.record, record.encoded(), into: &replica.outputs) {
         case .appended(let index, let term):
             replica.directory!.proposed(events, at: index)
             replica.callers.wait(forEntry: index, term, pending)
             touch(replica)
-        case .overloaded: respond(to: pending.origin, .failed(.overloaded))
-        case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
+        case .overloaded: reject(pending, .overloaded)
+        case .notLeader, .transferring: reject(pending, .moving)
         }
     }
 
@@ -196,11 +196,11 @@ extension Engine {
         }
         var holdouts: [String] = []
         for member in directory.members where member.id != node && member.status != .removed {
-            guard let link = peers[member.id], link.isConnected, !link.isSuspected else {
+            if !peers.isInReach(member.id) {
                 holdouts.append("node \(member.id) is away")
-                continue
+            } else if peers[member.id]!.version < floor {
+                holdouts.append("node \(member.id) runs an older program")
             }
-            if UInt32(link.version) < floor { holdouts.append("node \(member.id) runs an older program") }
         }
         guard !holdouts.isEmpty else { return }
         throw DirectoryRefusal(
@@ -238,5 +238,4 @@ extension Engine {
             members: directory.members, kinds: directory.kinds, owners: owners,
             pausedEffects: directory.pausedEffects, lineage: directory.recoveries.last?.lineage, problems: problems)
     }
-
 }

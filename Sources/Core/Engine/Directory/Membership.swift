@@ -6,7 +6,7 @@ internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
-/// This node as a member: decides when it may follow the directory, and what it must still tell it.
+/// This node as a member: decides when it may follow the directory, and what it must still report to it.
 struct Membership {
     /// Whether all replicas are known: before, the directory could refer to groups without one.
     private(set) var isRestored = false
@@ -16,7 +16,7 @@ struct Membership {
     fileprivate var announcement: Announcement?
     /// Follow the directory again with the next tick: an obstacle is gone.
     var isFollowDue = false
-    /// The zones that peers have named, or that they have none.
+    /// The zones that peers have reported; a nil value means no zone.
     fileprivate var zones: [NodeID: Zone?] = [:]
 
     /// - Returns: whether that is news.
@@ -36,11 +36,7 @@ private struct Announcement {
 extension Engine {
     /// Makes this node the first of a new cluster. Called once in a cluster's life, with a blank file.
     public func found(name: String, address: NodeAddress) {
-        disk.batch.adoptCluster(cluster, node: node, name: name)
-        let configuration = Configuration(voters: [node])
-        let descriptor = GroupDescriptor(group: .directory, kind: "", number: 0, configuration: configuration)
-        disk.batch.createGroup(descriptor)
-        start(RecoveredGroup(descriptor: descriptor, log: .newborn(configuration), shard: .newborn))
+        createDirectory(name: name, configuration: Configuration(voters: [node]))
         let command = DirectoryCommand.found(
             cluster: cluster, file: identity.file, name: name, address: address, startCounter: identity.starts.count,
             process: identity.starts.process)
@@ -48,14 +44,16 @@ extension Engine {
     }
 
     /// Makes this node a member that the directory has already accepted: its replica of the directory starts blank.
-    public func adopt(name: String) {
+    public func adopt(name: String) { createDirectory(name: name, configuration: .none) }
+
+    private func createDirectory(name: String, configuration: Configuration) {
         disk.batch.adoptCluster(cluster, node: node, name: name)
-        let descriptor = GroupDescriptor(group: .directory, kind: "", number: 0, configuration: .none)
+        let descriptor = GroupDescriptor(group: .directory, kind: "", number: 0, configuration: configuration)
         disk.batch.createGroup(descriptor)
-        start(RecoveredGroup(descriptor: descriptor, log: .newborn(.none), shard: .newborn))
+        start(RecoveredGroup(descriptor: descriptor, log: .newborn(configuration), shard: .newborn))
     }
 
-    /// Tells the directory that this node's process has started; repeated until the directory knows.
+    /// Reports to the directory that this node's process has started; repeated until the directory knows.
     public func announceStart(address: NodeAddress) {
         membership.announcement = Announcement(
             command: .started(
@@ -76,18 +74,15 @@ extension Engine {
     }
 
     func announce() {
-        guard let item = membership.announcement, item.sent.map({ now - $0 > .milliseconds(1_000) }) ?? true else {
-            return
-        }
-        guard let replica = directoryReplica, let body = try? JSON.encode(refounding(item.command, replica)) else {
-            return
-        }
+        guard let item = membership.announcement, item.sent.map({ now - $0 > .seconds(1) }) ?? true,
+            let replica = directoryReplica, let body = try? JSON.encode(refounding(item.command, replica))
+        else { return }
         let pending = OpenRequest(request: .cluster(.directory(body)), origin: .announcement, arrived: now)
         if replica.raft.leader != nil {
             membership.announcement!.sent = now
             dispatch(pending)
         } else if let peer = reachablePeers.randomElement(using: &generator) {
-            // The directory's leader may not know this node's address yet. Then neither hears the other, and only a
+            // The directory's leader may not know this node's address yet. Then neither reaches the other, and only a
             // third node can pass the message on.
             membership.announcement!.sent = now
             forward(pending, to: peer, of: .directory)
@@ -107,7 +102,7 @@ extension Engine {
 
     private var ownZone: Zone? { settings.zone.map { Zone(name: $0, isPreferred: $0 == settings.preferredZone) } }
 
-    func tellZone(to peer: NodeID) {
+    func sendZone(to peer: NodeID) {
         if let link = peers[peer], link.version >= FormatVersion.third { post(.zone(ownZone), to: peer) }
     }
 
@@ -117,7 +112,7 @@ extension Engine {
         return ([(node, ownZone)] + named).compactMap { directory.zoneChange(of: $0, to: $1, at: wall.milliseconds) }
     }
 
-    /// Whether this node takes part: it knows its cluster and has told the directory that it is here.
+    /// Whether this node takes part: it knows its cluster and the directory has recorded its start.
     public var isReady: Bool {
         guard membership.announcement == nil, let directory else { return false }
         return directory.isFounded && directory.member(node) != nil

@@ -6,7 +6,7 @@ public import HoldfastPrimitives
 ///
 /// It goes by handshakes as well as by the directory, which learns of a start only once a majority has stored it.
 struct AddressBook {
-    /// What other nodes said in handshakes.
+    /// What other nodes reported in handshakes.
     private var identities: [NodeID: KnownPeer] = [:]
     /// The other members, as last reported to the shell.
     private(set) var addresses: [EngineOutputs.PeerAddress] = []
@@ -112,7 +112,7 @@ extension Engine {
         guard theirs != lineage || lineage.contains(peer), !settings.broken.contains(.acceptOtherLineage) else {
             return addressBook.refusal(of: peer, member, file: file, starts: starts)
         }
-        // `.lost` ends the other process, so only a committed recovery says it, and only to a node that missed it.
+        // `.lost` ends the other process, so only a committed recovery causes it, and only to a node that missed it.
         let committed = Set(directory?.lineage ?? [])
         let isLeftOut = committed.contains(peer) || (member?.file != file && committed.count > theirs.count)
         return isLeftOut && committed.isSuperset(of: theirs) ? .lost : .otherLineage
@@ -125,7 +125,7 @@ extension Engine {
             disk.batch.meet(row)
             if peers[lost]?.isConnected == true { peerDisconnected(lost) }
             learnPeers(addressBook.addresses)
-            // Also if they are the same, as the shell then renews its handshake.
+            // Also if they are the same, as the shell then rebuilds its handshake.
             outputs.peers = addressBook.addresses
         }
     }
@@ -136,8 +136,8 @@ extension Engine {
         return addressBook.seenAddresses.union(members.map(\.address.description))
     }
 
-    /// A node has said in a handshake, in either direction, who it is and where it listens, and was accepted. This is
-    /// stored before anything that it sends can count.
+    /// A node has reported in a handshake, in either direction, who it is and where it listens, and was accepted. This
+    /// is stored before anything that it sends can count.
     ///
     /// The address is needed when all nodes come back at new ones: they can agree on them only once a majority is
     /// connected. It is also needed by a node that was killed before its disk had the committed directory: it knows

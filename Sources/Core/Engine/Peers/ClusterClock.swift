@@ -3,17 +3,17 @@ internal import HoldfastPrimitives
 /// The time that shards use, from more than one clock: the lower median of the clocks of a majority of members, this
 /// node's included. So a wrong clock, or several short of a majority, cannot make a timer early.
 ///
-/// With one or two members, or while fewer than a majority are heard, it is this node's own clock.
+/// With one or two members, or while fewer than a majority report their time, it is this node's own clock.
 struct ClusterClock {
     private(set) var time: WallTime
     /// The last median, and when it was taken. This node's monotonic clock advances it until the next one.
     private var median: (at: Instant, time: WallTime)?
-    private var lastTold = Instant.zero
+    private var lastSent = Instant.zero
 
     init(_ time: WallTime) { self.time = time }
 
     /// - Parameters:
-    ///   - own: what this node's wall clock says.
+    ///   - own: this node's wall clock.
     ///   - members: the size of the cluster.
     mutating func read(now: Instant, own: WallTime, peers: Peers, members: Int, settings: EngineSettings) {
         guard members > 2 else { return time = own }
@@ -26,19 +26,14 @@ struct ClusterClock {
     private static func median(
         of own: WallTime, _ peers: Peers, _ members: Int, _ now: Instant, _ interval: Span
     ) -> WallTime {
-        var readings = [own]
-        for link in peers.all {
-            if let reading = link.time(now: now, interval: interval) { readings.append(reading) }
-        }
-        guard readings.count > members / 2 else { return own }
-        readings.sort()
-        return readings[(readings.count - 1) / 2]
+        let readings = ([own] + peers.all.compactMap { $0.time(now: now, interval: interval) }).sorted()
+        return readings.count > members / 2 ? readings[(readings.count - 1) / 2] : own
     }
 
-    /// Whether it is time to tell the other members this node's time.
+    /// Whether it is time to send the other members this node's time.
     mutating func isExchangeDue(now: Instant, interval: Span) -> Bool {
-        guard now - lastTold >= interval else { return false }
-        lastTold = now
+        guard now - lastSent >= interval else { return false }
+        lastSent = now
         return true
     }
 }

@@ -27,7 +27,7 @@ struct Peers {
     func isInReach(_ peer: NodeID) -> Bool { self[peer].map { $0.isConnected && !$0.isSuspected } ?? false }
 }
 
-/// Another node: when it was last heard, what it has said of itself, and what waits to be sent to it.
+/// Another node: when its last message arrived, what it has reported about itself, and what waits to be sent to it.
 final class PeerState {
     private(set) var isConnected = false
     private(set) var startCounter: UInt64 = 0
@@ -89,7 +89,7 @@ final class PeerState {
         return true
     }
 
-    /// This process was paused: the silence says nothing about the peer.
+    /// This process was paused: the silence is no evidence against the peer.
     func resumed(now: Instant) { if isConnected { lastHeard = now } }
 
     /// - Parameter list: as in `PeerMessage.kinds`.
@@ -180,7 +180,7 @@ extension Engine {
         let isRestarted = link.connected(startCounter: startCounter, version: version)
         hear(peer)
         post(.kinds(ownKinds), to: peer)
-        tellZone(to: peer)
+        sendZone(to: peer)
         if isRestarted { loseForwarded(to: peer) }
         crashGuard.reached(peer, start: link.startCounter)
         for replica in replicas {
@@ -211,7 +211,7 @@ extension Engine {
         }
     }
 
-    /// Suspects peers that are silent, and sends a pulse to those that would otherwise hear nothing: idle groups rely on
+    /// Suspects peers that are silent, and sends a pulse to those that would otherwise get nothing: idle groups rely on
     /// the pulse of their leader's process.
     func watchPeers() {
         for peer in peers.order where peers[peer]!.suspect(ifSilentFor: settings.peerTimeout, now: now) {
@@ -292,5 +292,4 @@ extension Engine {
         case .crashNotice(let crashNotice): crashGuard.heard(crashNotice, from: peer, now: now)
         }
     }
-
 }

@@ -106,7 +106,7 @@ package struct RecoveryPlan: Sendable {
         }
     }
 
-    /// Every node that anybody knows must answer or be given up: any of them may hold the best log of a group.
+    /// Every node that anybody knows must answer or be given up: any of them may have the best log of a group.
     private static func checkMembers(
         _ surveys: [Survey], _ directory: Survey, _ lineage: [NodeID], _ broken: BrokenRules
     ) throws(RecoveryRefusal) {
@@ -184,7 +184,7 @@ extension Survey {
 package enum RecoveryRefusal: Error, Hashable, Sendable {
     /// Every group has a majority.
     case majorityAlive([Majority], [KindRecord])
-    /// A node that is named as lost answers, or another node hears it.
+    /// A node that is named as lost answers, or another node can reach it.
     case running(NodeID, heardBy: NodeID?)
     /// A node answers that another one has given up in a recovery.
     case givenUp(NodeID, by: NodeID)
@@ -192,7 +192,7 @@ package enum RecoveryRefusal: Error, Hashable, Sendable {
     case silent([NodeID])
     /// A node answers that the newest remaining directory does not list.
     case notMember(NodeID)
-    /// No remaining node has heard of a node that is named.
+    /// No remaining node knows a node that is named.
     case unknown(NodeID)
     case noDirectory
     case tooManyLost

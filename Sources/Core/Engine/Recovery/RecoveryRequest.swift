@@ -13,7 +13,7 @@ package enum RecoveryRequest: Hashable, Codable, Sendable {
     /// For the node that takes over the directory.
     case takeOver(record: RecoveryRecord, source: String)
 
-    /// It travels in the place of a `DirectoryCommand`.
+    /// It is sent like a `DirectoryCommand`.
     package var request: Request { .cluster(.directory(DirectoryMachine.encode(self))) }
 }
 
@@ -22,7 +22,7 @@ extension Engine {
     func dispatch(_ pending: OpenRequest, _ request: RecoveryRequest) {
         do throws(RequestFailure) {
             // A node of release 0.2 forwards it like any directory command.
-            if pending.origin.isPeer { throw RequestFailure(.invalid, .malformed, "it forwards a step of a recovery") }
+            if pending.origin.isPeer { throw .malformed("it forwards a step of a recovery") }
             switch request {
             case .survey: break
             case .freeze(let lineage, let epoch, let groups): try freeze(groups, lineage: lineage, epoch: epoch)
@@ -34,7 +34,7 @@ extension Engine {
             }
             respond(to: pending.origin, .json(try survey()))
         } catch {
-            respond(to: pending.origin, .failed(error))
+            reject(pending, error)
         }
     }
 
@@ -58,7 +58,7 @@ extension Engine {
                 try machine.apply(entry)
             }
         } catch {
-            throw RequestFailure(.invalid, .malformed, "node \(node) cannot read its log of the directory: \(error)")
+            throw .malformed("node \(node) cannot read its log of the directory: \(error)")
         }
         return machine.committed
     }
@@ -92,9 +92,7 @@ extension Engine {
         for event in events { directory.apply(event) }
         // The events have raised the format floor, so it is not refused.
         events += (try? directory.record(act, at: wall.milliseconds)) ?? []
-        let entry = EntryRecord(
-            entity: [], firstRevision: 0, events: DirectoryMachine.encode(events), request: nil, fingerprint: 0,
-            reply: [], recordedAt: wall)
+        let entry = DirectoryMachine.record(of: events, at: wall)
         guard entry.events.count <= 2 * Limits.payloadBytesMax else {
             throw RequestFailure(.invalid, .tooLarge, "\(record.takeovers.count) shards are too many for a recovery")
         }

@@ -2,7 +2,7 @@ package import HoldfastDirectory
 package import HoldfastPrimitives
 public import HoldfastRaft
 
-/// What one node knows and holds, as a recovery needs it.
+/// What one node knows and stores, as a recovery needs it.
 package struct Survey: Codable, Sendable {
     package var node: NodeID
     var file: UniqueID

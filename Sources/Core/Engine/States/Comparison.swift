@@ -151,7 +151,7 @@ extension Engine {
     func answerComparisonPoint(_ pending: OpenRequest, _ replica: Replica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         guard !disk.isImpaired, let index = appendComparisonPoint(to: replica) else {
-            return respond(to: pending.origin, .failed(.moving))
+            return reject(pending, .moving)
         }
         respondOnceConfirmed(.document(Array("\(index)".utf8)), after: index, for: pending, in: replica)
     }

@@ -4,7 +4,7 @@ internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards
 
-/// What a node tells the others about its form of a kind.
+/// What a node reports about its form of a kind.
 struct FormReport: Codable {
     var kind: String
     var id: UInt32
@@ -13,7 +13,7 @@ struct FormReport: Codable {
     /// Why even a majority must not activate it.
     var obstacle: String?
 
-    /// What operators are told after “node 3 ”.
+    /// The message for operators, to follow “node 3 ”.
     var problem: String? {
         difference.map {
             "runs “\(kind)” in another form than the one that serves, under the same version: \($0). "
@@ -67,11 +67,4 @@ extension Engine {
     }
 
     func forms(on member: NodeID) -> [FormReport] { member == node ? ownForms : peers[member]?.forms ?? [] }
-
-    /// The reachable nodes that do not serve a kind because of their form.
-    var differingForms: [(kind: String, nodes: [NodeID], message: String)] {
-        ([node] + peers.connected).sorted().flatMap { member in
-            forms(on: member).compactMap { form in form.problem.map { (form.kind, [member], "node \(member) \($0)") } }
-        }
-    }
 }

@@ -44,16 +44,12 @@ struct Rebuilds {
 
 /// Rebuilds states from their events, on this replica alone.
 extension Engine {
-    func remake(_ entities: [[UInt8]], _ pending: OpenRequest, _ replica: Replica) {
+    func rebuild(_ entities: [[UInt8]], _ pending: OpenRequest, _ replica: Replica) {
         guard replica.isShard, !entities.isEmpty, entities.count <= Rebuilds.entitiesMax else {
-            return respond(
-                to: pending.origin,
-                .failed(
-                    RequestFailure(
-                        .invalid, .malformed, "1 to \(Rebuilds.entitiesMax) entities of a shard are rebuilt at once")))
+            return reject(pending, .malformed("1 to \(Rebuilds.entitiesMax) entities of a shard are rebuilt at once"))
         }
         // States made by other code would be wrong.
-        guard mayServe(replica) else { return respond(to: pending.origin, .failed(unserved(replica))) }
+        guard mayServe(replica) else { return reject(pending, unserved(replica)) }
         for entity in entities { replica.shard!.rebuild(entity) }
         replica.rebuilds.add(pending, entities)
         keepActive(replica)
@@ -70,7 +66,7 @@ extension Engine {
     }
 
     /// An entity's events have been read, if they all exist.
-    func remade(_ load: LoadRequest, _ result: LoadResult, _ replica: Replica) {
+    func rebuildLoaded(_ load: LoadRequest, _ result: LoadResult, _ replica: Replica) {
         let entity = load.entity
         // The next tick asks for further events.
         keepActive(replica)
@@ -85,18 +81,17 @@ extension Engine {
             recordNotes()
         }
         if result.state?.state.isEmpty ?? true { quarantine.remove(entity, of: replica.group) }
-        for remake in replica.rebuilds.finish(entity, result.state) {
-            let response = Response.json(remake.report)
+        for caller in replica.rebuilds.finish(entity, result.state) {
+            let response = Response.json(caller.report)
             // The answer also means that a quarantine is over, so it waits for the commit.
             if replica.servingTerm != nil {
-                respondOnceConfirmed(response, after: replica.raft.lastIndex, for: remake.pending, in: replica)
+                respondOnceConfirmed(response, after: replica.raft.lastIndex, for: caller.pending, in: replica)
             } else {
-                respond(to: remake.pending.origin, response)
+                respond(to: caller.pending.origin, response)
             }
         }
         advanceRebuilds(of: replica)
     }
-
 }
 
 /// The requested entities that this program cannot read, each with its reason, up to a limit.

@@ -29,8 +29,7 @@ extension Engine {
         let isOwn = replica.shard?.runsServingCode ?? true
         if isOwn, replica.activation.last == nil { return true }
         if replica.isAbsent { return false }
-        guard replica.isShard, !settings.broken.contains(.serveAnyVersion)
-        else { return true }
+        guard replica.isShard, !settings.broken.contains(.serveAnyVersion) else { return true }
         return isOwn && version(activatedIn: replica) == replica.shard!.version
     }
 
@@ -39,13 +38,11 @@ extension Engine {
     private func version(activatedIn replica: Replica) -> UInt32 {
         guard let activated = replica.activation.last, activated.term == replica.raft.term,
             !settings.broken.contains(.decideBehindActivation)
-        else {
-            return replica.shard!.version
-        }
+        else { return replica.shard!.version }
         return max(activated.version, replica.shard!.version)
     }
 
-    /// The version of the kind's code on a node, as far as this one has heard; nil if the node does not run the kind.
+    /// The version of the kind's code on a node, as far as this one knows; nil if the node does not run the kind.
     func version(of kind: String, on peer: NodeID) -> UInt32? {
         if peer == node { return runtimes[kind]?.version }
         guard runs(kind, on: peer) else { return nil }
@@ -143,7 +140,7 @@ extension Engine {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let (shard, served) = (replica.name, self.version(activatedIn: replica))
         guard version >= served else {
-            return respond(to: pending.origin, .failed(.versionGoesBack(shard, to: version, from: served)))
+            return reject(pending, .versionGoesBack(shard, to: version, from: served))
         }
         var index = replica.raft.lastIndex
         if version > served {
@@ -151,12 +148,12 @@ extension Engine {
                 (node: $0, version: self.version(of: replica.kind, on: $0))
             }
             guard running.contains(where: { $0.version == version }) else {
-                return respond(to: pending.origin, .failed(.versionNotRun(shard, version, running)))
+                return reject(pending, .versionNotRun(shard, version, running))
             }
-            guard !disk.isImpaired else { return respond(to: pending.origin, .failed(disk.failure)) }
+            guard !disk.isImpaired else { return reject(pending, disk.failure) }
             if !isDryRun {
                 guard let appended = append(version, to: replica) else {
-                    return respond(to: pending.origin, .failed(.moving))
+                    return reject(pending, .moving)
                 }
                 index = appended
             }
@@ -166,26 +163,24 @@ extension Engine {
 
     /// A request for a shard that this program's code does not serve. It waits for a node that does, if there is one.
     func refuseVersion(_ pending: OpenRequest, _ replica: Replica) {
-        if pending.work != nil { return respond(to: pending.origin, .failed(.moving)) }
+        if pending.work != nil { return reject(pending, .moving) }
         let isPassing =
             runsNextCode(replica, on: node)
             || replica.raft.configuration.voters.contains { $0 != node && isFit($0) && mayServe(replica, on: $0) }
         if isPassing { return enqueue(pending, in: replica) }
-        respond(to: pending.origin, .failed(unserved(replica)))
+        reject(pending, unserved(replica))
     }
 
     /// Why this program does not serve the shard.
     func unserved(_ replica: Replica) -> RequestFailure {
         let shard = replica.shard!
-        if let problem = form(of: replica, on: node)?.problem {
-            return .otherForm(replica.name, on: node, problem)
-        }
+        if let problem = form(of: replica, on: node)?.problem { return .otherForm(replica.name, on: node, problem) }
         return shard.runtime.isAbsent
             ? .noRunner(of: replica.kind)
             : .versionUnreadable(replica.name, served: shard.version, own: shard.runtime.version)
     }
 
-    // MARK: What nodes tell each other
+    // MARK: Reports to other nodes
 
     /// Each kind by its name, and once more as `order:3` if its version is above 1; then the forms.
     var ownKinds: [String] {
@@ -194,10 +189,10 @@ extension Engine {
     }
 }
 
-/// Which node runs which kinds. Nodes tell each other; the directory does not store it, as it changes with each
+/// Which node runs which kinds. Nodes report it to each other; the directory does not store it, as it changes with each
 /// process.
 extension Engine {
-    /// As far as this node has heard. A node that has not reported its kinds yet is assumed to run all.
+    /// A node that has not reported its kinds yet is assumed to run all.
     func runs(_ kind: String, on peer: NodeID) -> Bool {
         peer == node ? runtimes[kind] != nil : peers[peer]?.kinds?.contains(kind) ?? true
     }
@@ -212,9 +207,7 @@ extension Engine {
     }
 
     /// Whether any reachable node runs the kind.
-    func isRun(_ kind: String) -> Bool {
-        runtimes[kind] != nil || peers.connected.contains { runs(kind, on: $0) }
-    }
+    func isRun(_ kind: String) -> Bool { runtimes[kind] != nil || peers.connected.contains { runs(kind, on: $0) } }
 
     /// Kinds of this program that cannot be used yet: not registered, or with shards whose owner is unknown. Shards
     /// without a majority do not count.
@@ -234,11 +227,9 @@ extension Engine {
 
     /// Whether the next request is answered, whatever kind of this program it is for.
     public var isServing: Bool { isReady && unservedKinds.isEmpty }
-}
 
-extension Engine {
     func answerVersions(_ pending: OpenRequest, _ replica: Replica) {
-        guard let shard = replica.shard else { return respond(to: pending.origin, .failed(.notLeader)) }
+        guard let shard = replica.shard else { return reject(pending, .notLeader) }
         var entities = quarantine[replica.group]
         for name in shard.quarantines {
             entities[Array(name.utf8)] = ShardMachine.quarantineMessage(name, of: replica.kind)
