@@ -1,6 +1,4 @@
-internal import DequeModule
 public import HoldfastDirectory
-internal import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastProtocol

@@ -1,5 +1,3 @@
-internal import DequeModule
-internal import HoldfastDirectory
 internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards

@@ -1,4 +1,3 @@
-internal import DequeModule
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives

@@ -1,9 +1,7 @@
 internal import HoldfastDirectory
-internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
-internal import HoldfastShards
 
 /// Which group keeps an entity, and who probably leads it, as of the newest applied directory.
 struct Router {

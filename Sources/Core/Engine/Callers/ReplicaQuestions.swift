@@ -1,5 +1,4 @@
 internal import HoldfastEntities
-internal import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastProtocol
 public import HoldfastRaft

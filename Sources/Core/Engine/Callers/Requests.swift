@@ -1,5 +1,3 @@
-internal import DequeModule
-internal import HoldfastDirectory
 internal import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastProtocol

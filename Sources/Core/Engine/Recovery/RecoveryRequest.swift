@@ -1,6 +1,5 @@
 package import HoldfastDirectory
 internal import HoldfastEntities
-internal import HoldfastJSON
 package import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastRaft

@@ -1,5 +1,3 @@
-internal import HoldfastDirectory
-internal import HoldfastJSON
 public import HoldfastPrimitives
 public import HoldfastRaft
 public import HoldfastShards

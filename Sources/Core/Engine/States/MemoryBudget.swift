@@ -1,5 +1,4 @@
 internal import HoldfastPrimitives
-internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Divides a node's memory for entities among its shards.

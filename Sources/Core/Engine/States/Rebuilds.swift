@@ -1,5 +1,4 @@
 internal import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft

@@ -1,6 +1,5 @@
 internal import HoldfastDirectory
 internal import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
