@@ -1,5 +1,3 @@
-internal import DequeModule
-internal import HoldfastDirectory
 internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards
@@ -45,7 +43,8 @@ final class Replica {
     // Unchecked: as in `Engine`.
     @exclusivity(unchecked) var callers = WaitingCallers()
     @exclusivity(unchecked) var checkpoints: Checkpoints
-    @exclusivity(unchecked) var transfers = CheckpointTransfers()
+    @exclusivity(unchecked) var sender = CheckpointSender()
+    @exclusivity(unchecked) var receiver = CheckpointReceiver()
     var retention = Retention()
     @exclusivity(unchecked) var rebuilds = Rebuilds()
     @exclusivity(unchecked) var migration = StateMigration()
@@ -81,6 +80,13 @@ final class Replica {
     /// Whether callers wait for a commit, a read round or an owner.
     var hasCallers: Bool {
         !(callers.entries.isEmpty && callers.rounds.isEmpty && callers.confirmed.isEmpty && callers.queue.isEmpty)
+    }
+
+    var isInstalling: Bool { receiver.installing != nil }
+
+    /// Whether work on its states needs every tick.
+    var isBusyWithStates: Bool {
+        checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || shard?.hasRebuilds ?? false
     }
 
     /// Whether it is in `Groups.active`.
@@ -165,9 +171,9 @@ struct Groups {
     private mutating func index(_ replica: Replica?, _ group: GroupID) {
         if group == .directory { directory = replica }
         guard group.rawValue < Self.firstMax else { return others[group] = replica }
-        let place = Int(group.rawValue)
-        if place >= first.count { first += repeatElement(nil, count: place + 1 - first.count) }
-        first[place] = replica
+        let slot = Int(group.rawValue)
+        if slot >= first.count { first += repeatElement(nil, count: slot + 1 - first.count) }
+        first[slot] = replica
     }
 }
 

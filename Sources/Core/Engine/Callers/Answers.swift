@@ -1,4 +1,3 @@
-internal import DequeModule
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
@@ -71,6 +70,8 @@ extension Engine {
 
     // MARK: Answering
 
+    func reject(_ pending: OpenRequest, _ failure: RequestFailure) { respond(to: pending.origin, .failed(failure)) }
+
     func respond(to origin: Origin, _ response: Response) {
         // No receiver accepts an answer longer than a frame.
         let bytes = response.payloadBytes
@@ -87,7 +88,9 @@ extension Engine {
         switch origin.caller {
         case .none: return
         case .announcement: return announced(response)
-        case .comparison(let group, let member): return compared(group, member, response)
+        case .comparison(let group, let member):
+            replica(group)?.comparison.receive(response, from: member, now: now, settings)
+            return
         case .migration(let group): return migrationListed(group, response)
         case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)
         case .client(let client, let correlation):

@@ -1,9 +1,7 @@
 internal import HoldfastDirectory
-internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
-internal import HoldfastShards
 
 /// Which group keeps an entity, and who probably leads it, as of the newest applied directory.
 struct Router {
@@ -51,14 +49,14 @@ struct ForwardedRequests {
     mutating func add(_ item: Forwarded) -> UInt64 {
         defer { next += 1 }
         items[next] = item
-        loads[item.to] = (loads[item.to] ?? ForwardLoad()).adding(1, item.origin.bytes)
+        loads[item.to, default: ForwardLoad()].add(1, bytes: item.origin.bytes)
         return next
     }
 
     mutating func take(_ id: UInt64) -> Forwarded? {
         guard let item = items.removeValue(forKey: id) else { return nil }
-        let load = loads[item.to]?.adding(-1, -item.origin.bytes)
-        loads[item.to] = load?.count == 0 ? nil : load
+        loads[item.to]?.add(-1, bytes: -item.origin.bytes)
+        if loads[item.to]?.count == 0 { loads[item.to] = nil }
         return item
     }
 
@@ -73,16 +71,14 @@ struct ForwardLoad: Equatable {
     var count = 0
     var bytes = 0
 
-    func adding(_ count: Int, _ bytes: Int) -> ForwardLoad {
-        ForwardLoad(count: self.count + count, bytes: self.bytes + bytes)
-    }
+    mutating func add(_ count: Int, bytes: Int) { (self.count, self.bytes) = (self.count + count, self.bytes + bytes) }
 }
 
 struct Forwarded {
     var origin: Origin
     var to: NodeID
     var group: GroupID
-    /// Kept because it may have crashed the process, if that is lost. A client with a session marks its retries after a
+    /// Kept because it may have crashed the process, if that is lost. A client with a session flags its retries after a
     /// loss itself.
     var request: Request
     /// Hops between nodes before this one.
@@ -129,21 +125,21 @@ extension Engine {
     func forward(_ pending: OpenRequest, to group: GroupID) {
         guard pending.hops < Self.hopsMax, let target = target(for: group) else {
             let kind = pending.request.kind
-            return respond(to: pending.origin, .failed(kind.map(isRun) ?? true ? .noOwner : .noRunner(of: kind!)))
+            return reject(pending, kind.map(isRun) ?? true ? .noOwner : .noRunner(of: kind!))
         }
         forward(pending, to: target, of: group)
     }
 
     func forward(_ pending: OpenRequest, to target: NodeID, of group: GroupID) {
         guard forwarded.hasRoom(for: pending.origin, at: target, settings) else {
-            return respond(to: pending.origin, .failed(.overloaded))
+            return reject(pending, .overloaded)
         }
         tally.forwarded += 1
         let id = forwarded.add(
             Forwarded(
                 origin: pending.origin, to: target, group: group, request: pending.request, hops: pending.hops,
                 arrived: pending.arrived))
-        var request = crashGuard.marked(pending.request, now: now)
+        var request = crashGuard.flagged(pending.request, now: now)
         if let parent = request.traceparent {
             request = request.traced(by: traces?.startUntilAnswer("forward", of: pending) ?? parent)
         }
@@ -163,7 +159,7 @@ extension Engine {
     }
 
     /// Forwarded requests follow their shard if the other node is silent or leads it no more. A command keeps its
-    /// request id, so it takes effect once, no matter who answers first. It is marked as a retry after a loss, as the
+    /// request id, so it takes effect once, no matter who answers first. It is flagged as a retry after a loss, as the
     /// node may be silent because of it.
     ///
     /// The number of moves is limited: overloaded nodes must not pass all their requests around forever.

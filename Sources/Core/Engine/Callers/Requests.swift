@@ -1,5 +1,3 @@
-internal import DequeModule
-internal import HoldfastDirectory
 internal import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastProtocol
@@ -17,11 +15,9 @@ extension Engine {
     func enqueue(_ pending: OpenRequest, in replica: Replica) {
         // Nobody knows when a lost majority will return.
         if replica.majority.isLost {
-            return respond(to: pending.origin, .failed(.noMajority(replica, lost: lostVoters(of: replica))))
+            return reject(pending, .noMajority(replica, lost: lostVoters(of: replica)))
         }
-        guard replica.callers.enqueue(pending, settings) else {
-            return respond(to: pending.origin, .failed(.overloaded))
-        }
+        if !replica.callers.enqueue(pending, settings) { reject(pending, .overloaded) }
     }
 
     func dispatch(_ pending: OpenRequest) {
@@ -38,18 +34,16 @@ extension Engine {
 
     private func dispatch(_ pending: OpenRequest, kind: String, entity: [UInt8], isLocal: Bool) {
         guard Limits.entityIDBytes.contains(entity.count), isUTF8(entity) else {
-            return respond(to: pending.origin, .failed(.invalidEntityID(entity)))
+            return reject(pending, .invalidEntityID(entity))
         }
-        guard let group = router.group(kind: kind, entity: entity) else {
-            return denyKind(kind, pending)
-        }
+        guard let group = router.group(kind: kind, entity: entity) else { return denyKind(kind, pending) }
         dispatch(pending, to: group, isLocal: isLocal)
     }
 
     func dispatch(_ pending: OpenRequest, to group: GroupID, isLocal: Bool) {
         guard let replica = replica(group) else { return forward(pending, to: group) }
-        if pending.work != nil, replica.servingTerm == nil { return respond(to: pending.origin, .failed(.moving)) }
-        if replica.transfers.installing != nil { return enqueue(pending, in: replica) }
+        if pending.work != nil, replica.servingTerm == nil { return reject(pending, .moving) }
+        if replica.isInstalling { return enqueue(pending, in: replica) }
         if isLocal, pending.request.needsCode ? mayServe(replica) : knowsForm(of: replica) {
             return askLocally(pending, replica)
         }
@@ -58,7 +52,7 @@ extension Engine {
         enqueue(pending, in: replica)
     }
 
-    /// Only the coordinator can know that a kind does not exist: any other node may not have heard of it yet.
+    /// Only the coordinator can know that a kind does not exist: any other node may have an older directory.
     func denyKind(_ kind: String, _ pending: OpenRequest) {
         guard let directory = directoryReplica, directory.servingTerm != nil else {
             return forward(pending, to: .directory)
@@ -74,8 +68,7 @@ extension Engine {
     func submit(_ pending: OpenRequest, to replica: Replica) {
         if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
         switch pending.request {
-        case .command(let command):
-            decide(command, pending, replica)
+        case .command(let command): decide(command, pending, replica)
         case .query(let query): ask(query, pending, replica, isLocal: false)
         case .history(let history):
             if let failure = erased(history, replica) {
@@ -87,14 +80,10 @@ extension Engine {
         }
     }
 
-    func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
+    private func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        var request = asked(command)
-        request.work = pending.work
-        if pending.trial == .none, mayHaveRun(Execution(command), in: replica, isLocal: false) {
-            request.isDoubtful = true
-        }
+        let request = screen(command, pending, replica)
         let span = command.traceparent.flatMap { traces?.start("decide", $0) }
         crashGuard.willRun(command)
         let submission = replica.shard!.submit(
@@ -103,7 +92,7 @@ extension Engine {
         span?.end(nil)
         switch submission {
         case .propose where disk.isImpaired && !settings.broken.contains(.ignoreFullDisk):
-            respond(to: pending.origin, .failed(disk.failure))
+            reject(pending, disk.failure)
         case .propose(let record):
             switch replica.raft.propose(.record, record.payload, into: &replica.outputs) {
             case .appended(let index, let term):
@@ -113,8 +102,8 @@ extension Engine {
                     disk.after.spans.append(traces.start("flush", commit))
                 }
                 touch(replica)
-            case .overloaded: respond(to: pending.origin, .failed(.overloaded))
-            case .notLeader, .transferring: respond(to: pending.origin, .failed(.moving))
+            case .overloaded: reject(pending, .overloaded)
+            case .notLeader, .transferring: reject(pending, .moving)
             }
         case .answer(let answer, let after):
             if answer.outcome.isRefusal {
@@ -122,20 +111,19 @@ extension Engine {
             } else {
                 replica.tally.counts.unchanged += 1
             }
-            respondOnceConfirmed(response(answer, in: replica), after: after, for: pending, in: replica)
+            let response = refusal(answer.outcome) ?? answered(answer.outcome.json, answer.revision, in: replica)
+            respondOnceConfirmed(response, after: after, for: pending, in: replica)
         case .done(let stored):
             replica.tally.counts.repeated += 1
             respond(to: pending.origin, committed(stored, in: replica))
         case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
         case .needs(let load): park(pending, load, replica)
-        case .mustBeTried:
-            pin(command.entity, in: replica)
-            crashGuard.test(.request(pending), Execution(command), isKnown: request.attempt == .afterLoss)
+        case .mustBeTried: test(pending, Execution(command), isKnown: request.attempt == .afterLoss, in: replica)
         case .reject(let failure):
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: command.entity, failure.message, replica) }
             if failure.code == .overloaded { makeRoom(in: replica) }
-            respond(to: pending.origin, .failed(RequestFailure(rejection: failure, by: replica.shard)))
+            reject(pending, RequestFailure(rejection: failure, by: replica.shard))
         }
     }
 
@@ -147,23 +135,10 @@ extension Engine {
 
     /// Room is made when entries are applied, and if every request is refused there are none. So append one.
     private func makeRoom(in replica: Replica) {
-        guard !disk.isImpaired,
-            let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt())
-        else { return }
+        guard !disk.isImpaired, let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt()) else {
+            return
+        }
         _ = propose(payload, in: replica)
-    }
-
-    /// The command as the shard sees it.
-    func asked(_ command: EntityCommand) -> CommandRequest {
-        let wasRunning = crashGuard.wasRunning(Execution(command), command.request, now: now)
-        return CommandRequest(
-            entity: command.entity, name: command.name, payload: command.payload, request: command.request,
-            attempt: wasRunning ? .afterLoss : command.attempt, expectedRevision: command.expectedRevision,
-            caller: command.caller, traceparent: command.traceparent)
-    }
-
-    private func response(_ answer: Answer, in replica: Replica) -> Response {
-        refusal(answer.outcome) ?? answered(answer.outcome.json, answer.revision, in: replica)
     }
 
     private func answered(_ value: [UInt8], _ revision: UInt64, in replica: Replica) -> Response {
@@ -173,16 +148,9 @@ extension Engine {
                 revision: revision, value: value))
     }
 
-    private func read(_ query: EntityQuery, on view: StateView, in replica: Replica) -> Reading {
-        query.name.isEmpty
-            ? replica.shard!.askState(entity: query.entity, on: view)
-            : replica.shard!.ask(
-                entity: query.entity, query: query.name, payload: query.payload, on: view)
-    }
-
     private func askLocally(_ pending: OpenRequest, _ replica: Replica) {
         if case .history(let history) = pending.request {
-            if let failure = erased(history, replica) { return respond(to: pending.origin, .failed(failure)) }
+            if let failure = erased(history, replica) { return reject(pending, failure) }
             return load(history, for: pending.origin, from: replica)
         }
         if case .shard(let question) = pending.request { return load(question, for: pending.origin, from: replica) }
@@ -190,23 +158,14 @@ extension Engine {
         ask(query, pending, replica, isLocal: true)
     }
 
-    /// Answers a query; first in a forked copy, if a process that had it was lost.
     private func ask(_ query: EntityQuery, _ pending: OpenRequest, _ replica: Replica, isLocal: Bool) {
         let view: StateView = isLocal ? .committed : .newest
-        let isKnown = crashGuard.wasRunning(Execution(query), now: now)
-        if pending.trial == .fatal || (isKnown && crashGuard.isRefused(Execution(query), now: now)) {
-            return respond(to: pending.origin, .failed(.fatalQuery))
-        }
-        let isKnownRisk = isKnown || query.attempt == .afterLoss
-        if pending.trial == .none, isKnownRisk || mayHaveRun(Execution(query), in: replica, isLocal: isLocal) {
-            if let load = replica.shard!.loadBeforeRead(of: query.entity, on: view) {
-                return park(pending, load, replica)
-            }
-            pin(query.entity, in: replica)
-            return crashGuard.test(.request(pending), Execution(query), isKnown: isKnownRisk)
-        }
+        guard screen(query, on: view, pending, replica) else { return }
         crashGuard.willRun(query)
-        let reading = read(query, on: view, in: replica)
+        let reading =
+            query.name.isEmpty
+            ? replica.shard!.askState(entity: query.entity, on: view)
+            : replica.shard!.ask(entity: query.entity, query: query.name, payload: query.payload, on: view)
         crashGuard.didRun()
         switch reading {
         case .answer(let answer, let after):
@@ -218,10 +177,9 @@ extension Engine {
         case .reject(let failure):
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: query.entity, failure.message, replica) }
-            respond(to: pending.origin, .failed(RequestFailure(rejection: failure)))
+            reject(pending, RequestFailure(rejection: failure))
         }
     }
-
 }
 
 extension Request {
@@ -280,35 +238,25 @@ extension Engine {
     /// The journal has read what was asked for, and waiting requests go on.
     ///
     /// - Parameter isCheckpoint: as in `EngineOutputs.StateLoad`.
-    public func loaded(
-        _ group: GroupID, _ requests: [LoadRequest], _ results: [LoadResult], isCheckpoint: Bool
-    ) {
+    public func loaded(_ group: GroupID, _ requests: [LoadRequest], _ results: [LoadResult], isCheckpoint: Bool) {
         guard let replica = replica(group), replica.isShard else { return }
         precondition(requests.count == results.count, "\(requests.count) loads, \(results.count) results")
         for (request, result) in zip(requests, results) {
-            let load = Execution.load(replica.kind, request.entity)
-            // A quarantined entity is read again at each load, and may have crashed a process long ago.
-            let isKnownRisk = crashGuard.wasRunning(load, now: now) || result.state?.isSuspicious ?? false
-            if request.wantsState, isKnownRisk || mayHaveRun(load, in: replica, isLocal: true) {
-                crashGuard.test(
-                    .load(group, request, result, isCheckpoint: isCheckpoint), load, isKnown: isKnownRisk)
-            } else {
-                take(group, request, result, .none)
-            }
+            if screen(request, result, isCheckpoint: isCheckpoint, replica) { accept(group, request, result, .none) }
         }
         if isCheckpoint { checkpointLoaded(replica) }
     }
 
-    /// Takes in one loaded item; the requests that wait for it go on.
-    func take(_ group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ trial: Trial) {
+    /// Passes one loaded item to the shard; the requests that wait for it go on.
+    func accept(_ group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ trial: Trial) {
         guard let replica = replica(group), replica.isShard else { return }
         crashGuard.willLoad(request.entity, of: replica.kind)
         do throws(MalformedBytes) { try replica.shard!.loaded(request, result, isFatal: trial == .fatal) } catch {
             return fail("the journal's state of group \(group) and its log do not fit: \(error)")
         }
         crashGuard.didRun()
-        if request.isRebuild { remade(request, result, replica) }
-        // Before the next item is taken in: together they may need more room than there is.
+        if request.isRebuild { rebuildLoaded(request, result, replica) }
+        // Before the next item is accepted: together they may need more room than there is.
         for pending in replica.callers.takeParked(request) { dispatch(pending) }
         if replica.migration.isUnderWay { migrationLoaded(request.entity, result, replica) }
     }
