@@ -6,24 +6,24 @@ public import HoldfastPrimitives
 /// repeated safely, so the directory needs no request ids.
 public struct DirectoryState: Hashable, Codable, Sendable {
     /// Zero until the cluster is founded.
-    public internal(set) var cluster: UniqueID
+    public internal(set) var cluster = UniqueID.zero
     /// Sorted by id; removed ones included.
-    public internal(set) var members: [Member]
+    public internal(set) var members: [Member] = []
     /// In the order of their registration.
-    public internal(set) var kinds: [KindRecord]
+    public internal(set) var kinds: [KindRecord] = []
     /// Sorted by group: the shard of group `g` is at index `g − 1`.
-    public internal(set) var shards: [ShardRecord]
+    public internal(set) var shards: [ShardRecord] = []
     /// The wanted voters of group 0; all other members should be its learners. Sorted.
-    public internal(set) var directoryVoters: [NodeID]
-    public internal(set) var nextNode: NodeID
-    public internal(set) var nextGroup: GroupID
+    public internal(set) var directoryVoters: [NodeID] = []
+    public internal(set) var nextNode = NodeID(1)
+    public internal(set) var nextGroup = GroupID(1)
     /// Oldest first.
     package internal(set) var recoveries: [RecoveryRecord] = []
     /// The format that every member can read; see `FormatVersion`. Never decreases.
-    public internal(set) var formatFloor: UInt32
+    public internal(set) var formatFloor = FormatVersion.first
     /// Handlers whose effects an operator has paused. Kept here so that every later owner of a shard knows them.
     /// Sorted.
-    public internal(set) var pausedEffects: [String]
+    public internal(set) var pausedEffects: [String] = []
     /// Timers that were due before this, in milliseconds since 1970, wait for an operator; nil if none do.
     public internal(set) var timersHeldBefore: Int64?
     /// See `Copysets`. Empty while all nodes make one set.
@@ -34,17 +34,7 @@ public struct DirectoryState: Hashable, Codable, Sendable {
     package internal(set) var acts: [OperatorAct] = []
 
     /// The directory before its first event.
-    public init() {
-        cluster = .zero
-        members = []
-        kinds = []
-        shards = []
-        directoryVoters = []
-        nextNode = NodeID(1)
-        nextGroup = GroupID(1)
-        formatFloor = FormatVersion.first
-        pausedEffects = []
-    }
+    public init() {}
 
     public var isFounded: Bool { cluster != .zero }
 }
@@ -79,7 +69,7 @@ extension DirectoryState {
     /// How many voters the directory's group should have with the members that are up.
     public var directoryVotersWanted: Int {
         let zones = ZoneMap(members)
-        let present = members.filter { $0.status == .up || $0.status == .down }
+        let present = members.filter(\.status.isActive)
         return min(
             zones.directoryVoterCount(among: membersUp.map(\.id)), zones.directoryVoterCount(among: present.map(\.id)))
     }
@@ -112,10 +102,7 @@ extension DirectoryState {
     }
 
     func memberOffset(_ node: NodeID) -> Int? {
-        // Ids are 1, 2, 3 … and members are never deleted, so a member's index is its id less one.
-        let offset = Int(node.rawValue) - 1
-        guard members.indices.contains(offset), members[offset].id == node else { return nil }
-        return offset
+        members.indices.contains(node.slot) && members[node.slot].id == node ? node.slot : nil
     }
 
     func shardOffset(_ group: GroupID) -> Int? {
@@ -180,19 +167,16 @@ extension DirectoryState {
     public func decide(
         _ command: DirectoryCommand, runs: (String, NodeID) -> Bool = { _, _ in true }
     ) throws(DirectoryRefusal) -> [DirectoryEvent] {
-        if case .found(let cluster, let file, let name, let address, let startCounter, let process) = command {
-            return try found(cluster, Arrival(file, name, address, startCounter, process))
-        }
-        guard isFounded else {
-            throw DirectoryRefusal(.notFounded, "this directory belongs to no cluster yet")
-        }
         switch command {
-        case .found:
-            return []
-        case .join(let file, let name, let address, let startCounter, let process):
-            return try join(Arrival(file, name, address, startCounter, process))
-        case .started(let node, let file, let startCounter, let process, let address):
-            return try started(node, Arrival(file, "", address, startCounter, process))
+        case .found(let cluster, let file, let name, let address, let start, let process):
+            return try found(
+                cluster, Arrival(file: file, name: name, address: address, startCounter: start, process: process))
+        case _ where !isFounded:
+            throw DirectoryRefusal(.notFounded, "this directory belongs to no cluster yet")
+        case .join(let file, let name, let address, let start, let process):
+            return try join(Arrival(file: file, name: name, address: address, startCounter: start, process: process))
+        case .started(let node, let file, let start, let process, let address):
+            return try started(node, Arrival(file: file, address: address, startCounter: start, process: process))
         case .setStatus(let node, let status):
             return try setStatus(node, status)
         case .remove(let node):
@@ -216,7 +200,7 @@ extension DirectoryState {
         case .resumeEffects(let handler):
             return pausedEffects.contains(handler) ? [.effectsResumed(handler: handler)] : []
         case .holdTimers(let moment):
-            return try holdTimers(before: moment)
+            return timersHeldBefore == moment ? [] : [.timersHeld(before: moment)]
         case .releaseTimers:
             return timersHeldBefore == nil ? [] : [.timersReleased]
         }
@@ -316,10 +300,3 @@ extension DirectoryState {
         return offset
     }
 }
-
-// In JSON, numbers are numbers and UUIDs are text. The conformances of the numbers come from `RawRepresentable`.
-
-extension NodeID: Codable {}
-extension GroupID: Codable {}
-extension Term: Codable {}
-extension LogIndex: Codable {}

@@ -41,23 +41,18 @@ public enum MemberStatus: String, Hashable, Codable, Sendable, CaseIterable {
     case down
     /// Holds nothing and never returns; its file is refused.
     case removed
+
+    /// Whether the node has joined and is not leaving, so that it counts as a host of replicas.
+    var isActive: Bool { self == .up || self == .down }
 }
 
 /// A process with a journal that wants to join.
 struct Arrival {
     var file: UniqueID
-    var name: String
+    var name = ""
     var address: NodeAddress
     var startCounter: UInt64
     var process: UniqueID
-
-    init(_ file: UniqueID, _ name: String, _ address: NodeAddress, _ startCounter: UInt64, _ process: UniqueID) {
-        self.file = file
-        self.name = name
-        self.address = address
-        self.startCounter = startCounter
-        self.process = process
-    }
 }
 
 extension DirectoryState {
@@ -172,11 +167,7 @@ extension DirectoryState {
             throw DirectoryRefusal(
                 .lastNode, "node \(node) cannot be removed: no other node is up that could take what it holds")
         }
-        let unpinned = shards.filter { $0.pinnedLeader == node }.map { shard in
-            var placement = shard.placement
-            placement.pinnedLeader = nil
-            return placement
-        }
+        let unpinned = shards.filter { $0.pinnedLeader == node }.map(\.unpinned)
         let leaving = DirectoryEvent.statusChanged(node: node, status: .leaving)
         return unpinned.isEmpty ? [leaving] : [leaving, .shardsPlaced(placements: unpinned)]
     }
@@ -206,10 +197,6 @@ extension DirectoryState {
                 .unknownFormat, "this program knows formats up to \(FormatVersion.newest), not \(floor)")
         }
         return [.formatFinalized(floor: floor)]
-    }
-
-    func holdTimers(before moment: Int64) throws(DirectoryRefusal) -> [DirectoryEvent] {
-        return timersHeldBefore == moment ? [] : [.timersHeld(before: moment)]
     }
 
     /// The most handlers that can be paused.

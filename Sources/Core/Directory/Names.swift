@@ -40,7 +40,7 @@ public enum Names {
                 "a \(what) name has \(Limits.nameBytes.lowerBound) to \(Limits.nameBytes.upperBound) bytes, not \(name.utf8.count)"
             )
         }
-        guard name.utf8.allSatisfy({ isLetter($0) || isDigit($0) || isMark($0) }) else {
+        guard name.utf8.allSatisfy({ isLetter($0) || isDigit($0) || "._-".utf8.contains($0) }) else {
             throw DirectoryRefusal(
                 .malformedName,
                 "the \(what) name '\(name)' may have only letters a-z and A-Z, digits, '.', '_' and '-'")
@@ -51,13 +51,10 @@ public enum Names {
         (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) || (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
     }
 
-    private static func isDigit(_ byte: UInt8) -> Bool {
+    fileprivate static func isDigit(_ byte: UInt8) -> Bool {
         (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
     }
 
-    private static func isMark(_ byte: UInt8) -> Bool {
-        byte == UInt8(ascii: ".") || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
-    }
 }
 
 /// Where a node listens: a host name or an IP address, and a port. Written `host:port`, an IPv6 address in brackets.
@@ -74,14 +71,11 @@ public struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
         guard let colon = text.utf8.lastIndex(of: UInt8(ascii: ":")) else {
             throw .malformedAddress(text, "it has no port; write host:port")
         }
-        try self.init(written: String(text[..<colon]), port: String(text[text.index(after: colon)...]), in: text)
-    }
-
-    private init(written: String, port portText: String, in text: String) throws(DirectoryRefusal) {
-        guard portText.utf8.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }),
-            let port = Int(portText), (1...65_535).contains(port)
-        else { throw .malformedAddress(text, "the port '\(portText)' is not a number from 1 to 65535") }
-        var host = written
+        var host = String(text[..<colon])
+        let portText = String(text[text.index(after: colon)...])
+        guard portText.utf8.allSatisfy(Names.isDigit), let port = Int(portText), (1...65_535).contains(port) else {
+            throw .malformedAddress(text, "the port '\(portText)' is not a number from 1 to 65535")
+        }
         if host.hasPrefix("[") || host.hasSuffix("]") {
             guard host.hasPrefix("["), host.hasSuffix("]"), host.utf8.count > 2 else {
                 throw .malformedAddress(text, "its brackets do not match")

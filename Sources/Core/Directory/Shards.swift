@@ -45,20 +45,6 @@ public struct ShardRecord: Hashable, Codable, Sendable {
     /// The newest committed configuration that the group's leader reported. At most one change behind the group's own.
     public var reported: ReportedConfiguration
 
-    public init(
-        group: GroupID, kind: String, number: Int, initialVoters: [NodeID], replicas: [NodeID],
-        preferredLeader: NodeID? = nil, pinnedLeader: NodeID? = nil, reported: ReportedConfiguration
-    ) {
-        self.group = group
-        self.kind = kind
-        self.number = number
-        self.initialVoters = initialVoters
-        self.replicas = replicas
-        self.preferredLeader = preferredLeader
-        self.pinnedLeader = pinnedLeader
-        self.reported = reported
-    }
-
     /// `counter/7`
     public var name: String { "\(kind)/\(number)" }
 
@@ -66,6 +52,8 @@ public struct ShardRecord: Hashable, Codable, Sendable {
         ShardPlacement(
             group: group, replicas: replicas, preferredLeader: preferredLeader, pinnedLeader: pinnedLeader)
     }
+
+    var unpinned: ShardPlacement { ShardPlacement(group: group, replicas: replicas, preferredLeader: preferredLeader) }
 }
 
 /// A group's members as of one entry of its log.
@@ -203,20 +191,18 @@ extension DirectoryState {
 
     func unpin(_ group: GroupID) throws(DirectoryRefusal) -> [DirectoryEvent] {
         guard let shard = shard(group) else { throw .unknownShard("group \(group)") }
-        guard shard.pinnedLeader != nil else { return [] }
-        var placement = shard.placement
-        placement.pinnedLeader = nil
-        return [.shardsPlaced(placements: [placement])]
+        return shard.pinnedLeader == nil ? [] : [.shardsPlaced(placements: [shard.unpinned])]
     }
 
     private func wantedCount(of shard: ShardRecord) -> Int {
-        let hosts = members.count { $0.status == .up || $0.status == .down }
+        let hosts = members.count(where: \.status.isActive)
         return min(kind(shard.kind)?.replication ?? Self.replicationDefault, hosts)
     }
 
     /// The replica that a node chosen by an operator replaces: one that is not up, else the one on the fullest node.
     private func replicaToGiveUp(of shard: ShardRecord) -> NodeID? {
-        let loads = replicaLoads
+        var loads = Array(repeating: 0, count: members.count)
+        for node in shards.lazy.flatMap(\.replicas) { loads[node.slot] += 1 }
         return shard.replicas.max { left, right in
             let leftUp = member(left)?.status == .up
             let rightUp = member(right)?.status == .up
@@ -225,18 +211,10 @@ extension DirectoryState {
         }
     }
 
-    /// Replicas wanted per node, by `NodeID.slot`.
-    private var replicaLoads: [Int] {
-        var loads = Array(repeating: 0, count: members.count)
-        for shard in shards {
-            for node in shard.replicas { loads[node.slot] += 1 }
-        }
-        return loads
-    }
 }
 
 extension NodeID {
-    /// The node's index in arrays with one place for each member, removed ones included.
+    /// The node's index in arrays by member. Ids are 1, 2, 3 …, and members are never deleted.
     var slot: Int { Int(rawValue) - 1 }
 }
 

@@ -23,7 +23,7 @@ extension DirectoryState {
 
     /// Why the cluster would not survive the loss of a zone, and what to do; nil if it would, or has no zones.
     package var zoneWarning: String? {
-        let present = members.filter { $0.status == .up || $0.status == .down }
+        let present = members.filter(\.status.isActive)
         let names = Set(present.compactMap { $0.zone?.name }).sorted()
         guard !names.isEmpty else { return nil }
         if let member = present.first(where: { $0.zone == nil }) {

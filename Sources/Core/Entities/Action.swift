@@ -224,9 +224,7 @@ extension Action {
     /// Actions as an entry stores them: a JSON array with the same bytes as from `JSON.encode`.
     package static func json(of actions: [Action]) throws(JSONError) -> [UInt8] {
         // The limit is lower than a document's, as programs of release 0.2 read no more.
-        guard actions.allSatisfy({ $0.isFrequent && !$0.isDeep }) else {
-            return try JSON.encode(actions, depth: JSON.depthMax)
-        }
+        if actions.contains(where: \.isDeep) { return try JSON.encode(actions, depth: JSON.depthMax) }
         return JSON.array(actions) { json, action in json.object { action.write(to: &$0) } }
     }
 
@@ -256,14 +254,6 @@ extension Action {
             }
     }
 
-    /// Whether `write` supports it: new work, and its completion.
-    private var isFrequent: Bool {
-        switch self {
-        case .tell, .timer, .cancel, .perform, .done: true
-        case .park, .retry, .drop, .lineage, .erase, .quarantine, .release: false
-        }
-    }
-
     /// Whether it may be nested too deeply for an entry; `JSON.encode` then checks exactly.
     private var isDeep: Bool {
         func isDeep(_ payload: JSONText?) -> Bool { payload?.isDeeper(than: JSON.depthMax - 4) ?? false }
@@ -284,8 +274,13 @@ extension Action {
         case .cancel(let name): json.member("cancel", name)
         case .perform(let order): json.object("perform") { order.write(to: &$0) }
         case .done(let numbers): json.array("done", numbers) { $0.value($1) }
-        case .park, .retry, .drop, .lineage, .erase, .quarantine, .release:
-            preconditionFailure("\(self) is written by `Codable` alone")
+        case .park(let parked): json.member("park", parked)
+        case .retry(let number): json.member("retry", number)
+        case .drop(let number): json.member("drop", number)
+        case .lineage(let hash): json.member("lineage", hash)
+        case .erase(let erasure): json.member("erase", erasure)
+        case .quarantine(let entity): json.member("quarantine", entity)
+        case .release(let entity): json.member("release", entity)
         }
     }
 }

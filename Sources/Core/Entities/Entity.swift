@@ -164,7 +164,7 @@ extension Entity {
             if names.contains(name) {
                 return "the kind “\(kind)” has a command and a query that are both named “\(name)”: rename one of them"
             }
-            if name == eventsName {
+            if name == "events" {
                 return
                     "the kind “\(kind)” has a query named “\(name)”, which is how an entity's events are asked for: give it another name"
             }
@@ -172,7 +172,6 @@ extension Entity {
         return nil
     }
 
-    private static var eventsName: String { "events" }
 }
 
 /// The form of the names of kinds, commands and queries, which stand in journals, on the wire and in URLs.
@@ -186,15 +185,13 @@ public enum StableName {
     /// Whether a name keeps to the rule.
     public static func isValid(_ name: String) -> Bool {
         guard Limits.nameBytes.contains(name.utf8.count) else { return false }
-        var isFirst = true
-        for byte in name.utf8 {
+        for (offset, byte) in name.utf8.enumerated() {
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): break
             case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "_"):
-                guard !isFirst else { return false }
+                guard offset > 0 else { return false }
             default: return false
             }
-            isFirst = false
         }
         return true
     }

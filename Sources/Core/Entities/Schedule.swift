@@ -8,11 +8,6 @@ package struct Schedule: Codable, Hashable, Sendable {
     package var cron: String
     package var zone: String
 
-    package init(cron: String, zone: String) {
-        self.cron = cron
-        self.zone = zone
-    }
-
     /// The first time after `now`. What is due beyond the year 9999 is due at the end of all time.
     ///
     /// A time is due when the clocks first show it or a later one. An expression for every hour goes by the hours that

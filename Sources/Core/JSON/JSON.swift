@@ -22,15 +22,8 @@ public enum JSON {
     /// - Throws: `.notANumber` for NaN and the infinities; `.tooDeep` beyond `depth`; `.duplicateKey` for a dictionary
     ///   of which two keys have one text; `.invalidValue` for what the value's own `encode(to:)` throws.
     /// - Note: a type that writes one key twice by hand makes text that `decode` refuses.
-    public static func encode(_ value: some Encodable, as form: Form = .text, depth: Int = documentDepthMax)
-        throws(JSONError) -> [UInt8]
-    {
-        try encode(value, reserving: 64, as: form, depth: depth)
-    }
-
-    /// Encodes `value` into an array that has room for `capacity` bytes from the start.
     public static func encode(
-        _ value: some Encodable, reserving capacity: Int, as form: Form = .text, depth: Int = documentDepthMax
+        _ value: some Encodable, reserving capacity: Int = 64, as form: Form = .text, depth: Int = documentDepthMax
     ) throws(JSONError) -> [UInt8] {
         try JSONOutput(reserving: capacity, form: form, depthMax: depth).finish(with: value)
     }
@@ -58,9 +51,7 @@ public enum JSON {
     public static func validate(_ bytes: [UInt8]) throws(JSONError) {
         _ = try Document(bytes)
     }
-}
 
-extension JSON {
     /// One spelling for equal values: no white space, members sorted by the bytes of their keys, one form for each
     /// number and string.
     ///
@@ -89,20 +80,13 @@ extension Document {
         case .string, .escapedString: output.appendJSON(text(at: index))
         case .array:
             output.append(ASCII.openBracket)
-            var element = index + 1
-            while element < Int(token.next) {
+            for element in children(of: index) {
                 if element > index + 1 { output.append(ASCII.comma) }
                 appendCanonical(element, to: &output)
-                element = Int(tokens[element].next)
             }
             output.append(ASCII.closeBracket)
         case .object:
-            var members: [(key: [UInt8], index: Int)] = []
-            var key = index + 1
-            while key < Int(token.next) {
-                members.append((Array(text(at: key).utf8), key))
-                key = Int(tokens[key + 1].next)
-            }
+            var members = children(of: index).map { (key: Array(text(at: $0).utf8), index: $0) }
             members.sort { $0.key.lexicographicallyPrecedes($1.key) }
             output.append(ASCII.openBrace)
             for (position, member) in members.enumerated() {

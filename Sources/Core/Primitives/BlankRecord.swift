@@ -47,7 +47,7 @@ public struct BlankRecord: Hashable, Sendable {
         }
         writer.write(UInt32(clamping: min(answerBytes, Int(refusal) - 1)) | (isRefusal ? refusal : 0))
         writer.write(UInt16(clamping: works))
-        writer.write(check(writer.bytes))
+        writer.write(writer.bytes.withUnsafeBytes { check($0) })
         return writer.bytes
     }
 
@@ -80,7 +80,6 @@ public struct BlankRecord: Hashable, Sendable {
         try reader.finish()
     }
 
-    private static func check(_ bytes: [UInt8]) -> UInt16 { bytes.withUnsafeBytes { check($0) } }
     private static func check(_ bytes: UnsafeRawBufferPointer) -> UInt16 {
         UInt16(truncatingIfNeeded: Checksum.xxh64(bytes, seed: 0x626C_616E_6B))
     }

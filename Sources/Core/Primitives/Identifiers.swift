@@ -1,7 +1,7 @@
 /// A node's number in its cluster. The directory assigns it when the node joins, and never reuses it.
 ///
 /// 0 means no node.
-public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct NodeID: RawRepresentable, Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
     public var rawValue: UInt32
 
     public init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -12,7 +12,7 @@ public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, CustomSt
 }
 
 /// The number of a Raft group in its cluster. Group 0 is the directory; every shard has one of its own.
-public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct GroupID: RawRepresentable, Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
     public var rawValue: UInt32
 
     public init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -25,7 +25,7 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
 }
 
 /// A Raft term: a logical clock of elections. At most one leader per group and term.
-public struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct Term: RawRepresentable, Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
     public var rawValue: UInt64
 
     public init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -40,7 +40,7 @@ public struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStri
 }
 
 /// The place of an entry in its group's log. The first entry has index 1; 0 is before the log.
-public struct LogIndex: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct LogIndex: RawRepresentable, Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
     public var rawValue: UInt64
 
     public init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -98,7 +98,7 @@ public struct UniqueID: Hashable, Comparable, Sendable, CustomStringConvertible 
                 guard byte == UInt8(ascii: "-") else { return nil }
                 continue
             }
-            guard let digit = hexDigitValue(byte) else { return nil }
+            guard let digit = Character(Unicode.Scalar(byte)).hexDigitValue else { return nil }
             if digits < 16 { words.0 = words.0 << 4 | UInt64(digit) } else { words.1 = words.1 << 4 | UInt64(digit) }
             digits += 1
         }
@@ -125,15 +125,6 @@ public struct UniqueID: Hashable, Comparable, Sendable, CustomStringConvertible 
 public func hexadecimal(_ value: UInt64) -> String {
     let digits = String(value, radix: 16)
     return String(repeating: "0", count: 16 - digits.utf8.count) + digits
-}
-
-private func hexDigitValue(_ byte: UInt8) -> UInt8? {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-    default: nil
-    }
 }
 
 extension UniqueID: Codable {

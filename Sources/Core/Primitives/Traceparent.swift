@@ -18,21 +18,19 @@ public struct Traceparent: Hashable, Sendable, LosslessStringConvertible {
     }
 
     public var description: String {
-        func hex(_ number: some FixedWidthInteger) -> String {
-            let digits = String(number, radix: 16)
-            return String(repeating: "0", count: number.bitWidth / 4 - digits.count) + digits
-        }
-        return "00-\(hex(trace.high))\(hex(trace.low))-\(hex(span))-\(hex(flags))"
+        let flags = hexadecimal(UInt64(flags)).suffix(2)
+        return "00-\(hexadecimal(trace.high))\(hexadecimal(trace.low))-\(hexadecimal(span))-\(flags)"
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        trace = UniqueID(high: try reader.read(), low: try reader.read())
+        trace = try reader.readUniqueID()
         span = try reader.read()
         flags = try reader.read()
     }
 
     package func write(to writer: inout ByteWriter) {
-        for word in [trace.high, trace.low, span] { writer.write(word) }
+        writer.write(trace)
+        writer.write(span)
         writer.write(flags)
     }
 }

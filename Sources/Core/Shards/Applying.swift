@@ -164,7 +164,7 @@ extension ShardMachine {
             index: entry.index, term: entry.term, revision: 0, fingerprint: 0,
             outcome: .blank(bytes: blank.answerBytes, isRefusal: blank.isRefusal))
         if let session = blank.session { remember(.session(session), of: [], reply, recordedAt: blank.recordedAt) }
-        if blank.hasKey { keys.recordBlank(at: entry.index, recordedAt: blank.recordedAt) }
+        if blank.hasKey { keys.countKey(at: entry.index, recordedAt: blank.recordedAt) }
     }
 
     private mutating func remember(

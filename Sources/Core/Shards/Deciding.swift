@@ -119,12 +119,10 @@ extension ShardMachine {
         let decided: Decided
         if let expected = command.expectedRevision, expected != revision {
             decided = .unchanged(.mismatch(expected: expected, revision: revision), [])
+        } else if trial == .fatal {
+            decided = .unchanged(.fatal, [])
         } else {
-            decided =
-                trial == .fatal
-                ? .unchanged(.fatal, [])
-                : value.decide(
-                    command: command.name, payload: command.payload, in: context)
+            decided = value.decide(command: command.name, payload: command.payload, in: context)
         }
         switch decided {
         case .failed(let failure):

@@ -243,13 +243,9 @@ extension ShardMachine {
         version: UInt32? = nil
     ) -> [UInt8] {
         clock.read(at: instant, wall: wall)
-        return EntryRecord(
-            entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: nil, fingerprint: 0, reply: [],
-            recordedAt: clock.time,
-            details: EntryRecord.Details(
-                age: clock.reading, version: version ?? runtime.version, salt: salt, metadata: metadata,
-                actions: actions)
-        ).encoded()
+        let details = EntryRecord.Details(
+            age: clock.reading, version: version ?? runtime.version, salt: salt, metadata: metadata, actions: actions)
+        return EntryRecord(at: clock.time, details: details).encoded()
     }
 }
 

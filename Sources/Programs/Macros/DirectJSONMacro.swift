@@ -169,7 +169,7 @@ extension StructDeclSyntax {
                 let isConstant = variable.bindingSpecifier.text == "let" && binding.initializer != nil
                 let isLazy = variable.modifiers.contains { $0.name.text == "lazy" }
                 let isWrapped = variable.attributes.contains { element in
-                    element.as(AttributeSyntax.self).map { !["Query"].contains($0.attributeName.text) } ?? true
+                    element.as(AttributeSyntax.self).map { $0.attributeName.text != "Query" } ?? true
                 }
                 guard !isConstant, !isLazy, !isWrapped, binding.pattern.is(IdentifierPatternSyntax.self) else {
                     return nil

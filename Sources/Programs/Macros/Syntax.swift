@@ -27,9 +27,9 @@ extension DeclGroupSyntax {
         return ""
     }
 
-    /// Whether the type names one of the protocols.
-    func conforms(to names: String...) -> Bool {
-        inheritanceClause?.inheritedTypes.contains { names.contains($0.type.text) } ?? false
+    /// Whether the declaration itself lists the protocol.
+    func conforms(to name: String) -> Bool {
+        inheritanceClause?.inheritedTypes.contains { $0.type.text == name } ?? false
     }
 
     /// The names that the type declares itself.

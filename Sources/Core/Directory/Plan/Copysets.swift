@@ -20,7 +20,9 @@ struct Copysets {
 
         var previous = previous.map { $0.filter(nodes.contains) }
         func core(_ set: [NodeID]) -> [NodeID] { Array(zones.limit(set, to: quota).prefix(replication)) }
-        while previous.count > count, let weakest = previous.indices.least(by: { core(previous[$0]).count }) {
+        while previous.count > count,
+            let weakest = previous.indices.min(by: { core(previous[$0]).count < core(previous[$1]).count })
+        {
             previous.remove(at: weakest)
         }
         previous += repeatElement([], count: count - previous.count)
@@ -38,7 +40,8 @@ struct Copysets {
 
     /// Adds a free node, or a node of another set that a free one can replace.
     private mutating func grow(_ set: Int) -> Bool {
-        if let node = free.filter({ fits($0, set) }).least(by: { -zones.count(free, beside: $0) }) {
+        let fitting = free.filter { fits($0, set) }
+        if let node = fitting.min(by: { zones.count(free, beside: $0) > zones.count(free, beside: $1) }) {
             free.removeAll { $0 == node }
             sets[set].append(node)
             return true
@@ -66,17 +69,5 @@ struct Copysets {
             }
             if let set = sets.indices.min(by: { rank($0) < rank($1) }) { sets[set].append(node) }
         }
-    }
-}
-
-extension Sequence {
-    /// The first element with the smallest key.
-    func least<Key: Comparable>(by key: (Element) -> Key) -> Element? {
-        var best: (element: Element, key: Key)?
-        for element in self {
-            let key = key(element)
-            if best.map({ key < $0.key }) ?? true { best = (element, key) }
-        }
-        return best?.element
     }
 }

@@ -85,9 +85,8 @@ struct NodeView {
         silence = heard?.silence ?? .zero
         isAlive = heard.map { $0.silence < settings.aliveWithin } ?? false
         isSteady = isAlive && (heard.map { $0.heardFor >= settings.steadyAfter } ?? false)
-        let takesPart = status == .up || status == .down
-        isLost = takesPart && silence >= settings.replaceAfter
-        isHost = takesPart && !isLost
+        isLost = status.isActive && silence >= settings.replaceAfter
+        isHost = status.isActive && !isLost
         kinds = heard?.kinds
     }
 

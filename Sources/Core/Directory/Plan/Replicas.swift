@@ -284,7 +284,7 @@ struct ReplicaPlan {
         for from in order.reversed() {
             for to in order.prefix(while: { counts.total($0) + 2 <= counts.total(from) }) {
                 let moves = kinds.compactMap { kind in cheapestMove(of: kind, from, to).map { (kind, $0) } }
-                guard let (kind, move) = moves.least(by: { $0.1.price }) else { continue }
+                guard let (kind, move) = moves.min(by: { $0.1.price < $1.1.price }) else { continue }
                 place(move.offset, of: kind, on: replicas[move.offset].map { $0 == from ? to : $0 })
                 return true
             }

@@ -101,6 +101,25 @@ final class Document {
         }
     }
 
+    /// The tokens of an array's elements, or of an object's keys. A key's value is the token after it.
+    func children(of index: Int) -> Children {
+        let token = tokens[index]
+        return Children(document: self, index: index + 1, end: Int(token.next), toValue: token.kind == .object ? 1 : 0)
+    }
+
+    struct Children: Sequence, IteratorProtocol {
+        fileprivate let document: Document
+        fileprivate var index: Int
+        fileprivate let end: Int
+        fileprivate let toValue: Int
+
+        mutating func next() -> Int? {
+            guard index < end else { return nil }
+            defer { index = Int(document.tokens[index + toValue].next) }
+            return index
+        }
+    }
+
     /// The bytes of the whole value at `index`, with a string's quotes.
     func span(of index: Int) -> Range<Int> {
         let token = tokens[index]
@@ -206,27 +225,18 @@ extension Document {
         return value
     }
 
-    func double(at index: Int) throws -> Double {
+    func double(at index: Int) throws -> Double { try floatingPoint(at: index) }
+    func float(at index: Int) throws -> Float { try floatingPoint(at: index) }
+
+    /// Each type parses the text itself: through a `Double`, a `Float` would be rounded twice.
+    private func floatingPoint<Value: FloatingPoint & LosslessStringConvertible>(at index: Int) throws -> Value {
         let token = tokens[index]
         guard token.kind == .integer || token.kind == .fraction else {
-            throw mismatch(Double.self, "a number", at: index)
+            throw mismatch(Value.self, "a number", at: index)
         }
-        guard let value = Double(numberText(token)), value.isFinite else { throw outOfRange(Double.self, at: index) }
+        let text = bytes.withUnsafeBufferPointer { String(decoding: $0[token.range], as: UTF8.self) }
+        guard let value = Value(text), value.isFinite else { throw outOfRange(Value.self, at: index) }
         return value
-    }
-
-    /// Parsed from the text: through a `Double` it would be rounded twice.
-    func float(at index: Int) throws -> Float {
-        let token = tokens[index]
-        guard token.kind == .integer || token.kind == .fraction else {
-            throw mismatch(Float.self, "a number", at: index)
-        }
-        guard let value = Float(numberText(token)), value.isFinite else { throw outOfRange(Float.self, at: index) }
-        return value
-    }
-
-    private func numberText(_ token: Token) -> String {
-        bytes.withUnsafeBufferPointer { String(decoding: $0[token.range], as: UTF8.self) }
     }
 
     /// A fast path for an array of numbers from 0 to 255.
@@ -332,18 +342,15 @@ extension Document {
     /// they would be one, and one of the values would be lost.
     func checkDictionaryKeys(of object: Int) {
         var seen: Set<String> = []
-        var key = object + 1
-        while key < Int(tokens[object].next) {
+        for key in children(of: object) {
             let token = tokens[key]
-            if token.kind == .escapedString || bytes[token.range].contains(where: { $0 >= 0x80 }) {
-                let text = text(at: key)
-                if !seen.insert(text).inserted {
-                    let reason = "two keys of a dictionary are both `\(PathKey.shown(text))`, in different code points"
-                    failure = error(.duplicateKey, reason, at: key)
-                    return
-                }
+            guard token.kind == .escapedString || bytes[token.range].contains(where: { $0 >= 0x80 }) else { continue }
+            let text = text(at: key)
+            if !seen.insert(text).inserted {
+                let reason = "two keys of a dictionary are both `\(PathKey.shown(text))`, in different code points"
+                failure = error(.duplicateKey, reason, at: key)
+                return
             }
-            key = Int(tokens[key + 1].next)
         }
     }
 
@@ -375,10 +382,10 @@ extension Document {
         case let error as JSONError: return error
         case DecodingError.typeMismatch(let type, let inner):
             (code, context) = (.typeMismatch, inner)
-            if inner.debugDescription.hasPrefix("Invalid number of keys"),
-                let known = unknownCase(of: type, at: inner.codingPath)
-            {
-                return known
+            // Synthesized code reports this if the case is unknown to this program, or if there are several.
+            if inner.debugDescription.hasPrefix("Invalid number of keys") {
+                let object = token(at: inner.codingPath)
+                if tokens[object].kind == .object { return notOneCase(at: object, of: "\(type)") }
             }
         case DecodingError.valueNotFound(_, let inner): (code, context) = (.missing, inner)
         case DecodingError.keyNotFound(_, let inner): (code, context) = (.missing, inner)
@@ -395,22 +402,9 @@ extension Document {
             cause: error)
     }
 
-    /// Replaces the synthesized message "Invalid number of keys found": the case is unknown to this program, or there
-    /// is more than one.
-    private func unknownCase(of type: any Any.Type, at path: [any CodingKey]) -> JSONError? {
-        let object = token(at: path)
-        guard tokens[object].kind == .object else { return nil }
-        return notOneCase(at: object, of: "\(type)")
-    }
-
     /// - Parameter type: of the enumeration, if it is known.
     func notOneCase(at object: Int, of type: String? = nil) -> JSONError {
-        var keys: [String] = []
-        var key = object + 1
-        while key < Int(tokens[object].next), keys.count < 3 {
-            keys.append("`\(PathKey.shown(text(at: key)))`")
-            key = Int(tokens[key + 1].next)
-        }
+        let keys = children(of: object).prefix(3).map { "`\(PathKey.shown(text(at: $0)))`" }
         let found = keys.isEmpty ? "none" : keys.joined(separator: ", ")
         return error(
             .invalidValue, "expected one key that names a case\(type.map { " of \($0)" } ?? ""), found \(found)",

@@ -40,11 +40,7 @@ public struct JSONReader {
     /// - Throws: if this is not an array.
     package func forEachElement(_ body: (JSONReader) throws -> Void) throws {
         guard document.tokens[index].kind == .array else { throw document.mismatch([Any].self, "an array", at: index) }
-        var element = index + 1
-        while element < Int(document.tokens[index].next) {
-            try body(JSONReader(document, element))
-            element = Int(document.tokens[element].next)
-        }
+        for element in document.children(of: index) { try body(JSONReader(document, element)) }
     }
 
     /// The value's JSON text.

@@ -395,7 +395,8 @@ func unescaped(_ bytes: [UInt8], _ range: Range<Int>) -> [UInt8] {
                 position += 2
                 scalar = 0x10000 + (scalar & 0x3FF) << 10 + codeUnit(bytes, at: &position) & 0x3FF
             }
-            text.append(scalar: scalar)
+            // The scanner has refused unpaired surrogates.
+            if let scalar = Unicode.Scalar(scalar) { text += scalar.utf8 }
         default: text.append(escape)
         }
     }
@@ -409,22 +410,6 @@ private func codeUnit(_ bytes: [UInt8], at position: inout Int) -> UInt32 {
         position += 1
     }
     return unit
-}
-
-extension [UInt8] {
-    /// Appends one Unicode scalar value as UTF-8.
-    fileprivate mutating func append(scalar: UInt32) {
-        func byte(_ lead: UInt32, _ shift: UInt32, _ mask: UInt32) -> UInt8 { UInt8(lead | scalar >> shift & mask) }
-        switch scalar {
-        case ..<0x80: append(UInt8(scalar))
-        case ..<0x800: append(contentsOf: [byte(0xC0, 6, 0x1F), byte(0x80, 0, 0x3F)])
-        case ..<0x10000: append(contentsOf: [byte(0xE0, 12, 0x0F), byte(0x80, 6, 0x3F), byte(0x80, 0, 0x3F)])
-        default:
-            append(contentsOf: [
-                byte(0xF0, 18, 0x07), byte(0x80, 12, 0x3F), byte(0x80, 6, 0x3F), byte(0x80, 0, 0x3F),
-            ])
-        }
-    }
 }
 
 /// One value, or one member's key, in the flat index of a document.

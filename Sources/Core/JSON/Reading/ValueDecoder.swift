@@ -20,17 +20,15 @@ extension ValueDecoder: SingleValueDecodingContainer {
     func decode(_: String.Type) throws -> String { try document.string(at: index) }
     func decode(_: Double.Type) throws -> Double { try document.double(at: index) }
     func decode(_: Float.Type) throws -> Float { try document.float(at: index) }
-    func decode(_ type: Int.Type) throws -> Int { try document.integer(type, at: index) }
-    func decode(_ type: Int8.Type) throws -> Int8 { try document.integer(type, at: index) }
-    func decode(_ type: Int16.Type) throws -> Int16 { try document.integer(type, at: index) }
-    func decode(_ type: Int32.Type) throws -> Int32 { try document.integer(type, at: index) }
-    func decode(_ type: Int64.Type) throws -> Int64 { try document.integer(type, at: index) }
+
+    // One generic method satisfies the requirements for all integers, except those of 128 bits: their default
+    // implementations, which throw, would be preferred to it.
+    @inline(__always)
+    func decode<Value: FixedWidthInteger & Decodable>(_ type: Value.Type) throws -> Value {
+        try document.integer(type, at: index)
+    }
+
     func decode(_ type: Int128.Type) throws -> Int128 { try document.integer(type, at: index) }
-    func decode(_ type: UInt.Type) throws -> UInt { try document.integer(type, at: index) }
-    func decode(_ type: UInt8.Type) throws -> UInt8 { try document.integer(type, at: index) }
-    func decode(_ type: UInt16.Type) throws -> UInt16 { try document.integer(type, at: index) }
-    func decode(_ type: UInt32.Type) throws -> UInt32 { try document.integer(type, at: index) }
-    func decode(_ type: UInt64.Type) throws -> UInt64 { try document.integer(type, at: index) }
     func decode(_ type: UInt128.Type) throws -> UInt128 { try document.integer(type, at: index) }
     func decode<Value: Decodable>(_ type: Value.Type) throws -> Value { try document.decode(type, at: index) }
 }
@@ -62,11 +60,8 @@ struct ObjectReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
     private func collectKeys() -> [Key] {
         if ObjectIdentifier(Key.self) == dictionaryKeyType { document.checkDictionaryKeys(of: object) }
         var keys: [Key] = []
-        var index = object + 1
-        let end = Int(document.tokens[object].next)
-        while index < end {
+        for index in document.children(of: object) {
             if let key = Key(stringValue: document.text(at: index)) { keys.append(key) }
-            index = Int(document.tokens[index + 1].next)
         }
         return keys
     }
@@ -91,18 +86,13 @@ struct ObjectReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func decode(_: String.Type, forKey key: Key) throws -> String { try document.string(at: value(key)) }
     func decode(_: Double.Type, forKey key: Key) throws -> Double { try document.double(at: value(key)) }
     func decode(_: Float.Type, forKey key: Key) throws -> Float { try document.float(at: value(key)) }
-    func decode(_ type: Int.Type, forKey key: Key) throws -> Int { try document.integer(type, at: value(key)) }
-    func decode(_ type: Int8.Type, forKey key: Key) throws -> Int8 { try document.integer(type, at: value(key)) }
-    func decode(_ type: Int16.Type, forKey key: Key) throws -> Int16 { try document.integer(type, at: value(key)) }
-    func decode(_ type: Int32.Type, forKey key: Key) throws -> Int32 { try document.integer(type, at: value(key)) }
-    func decode(_ type: Int64.Type, forKey key: Key) throws -> Int64 { try document.integer(type, at: value(key)) }
     func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 { try document.integer(type, at: value(key)) }
-    func decode(_ type: UInt.Type, forKey key: Key) throws -> UInt { try document.integer(type, at: value(key)) }
-    func decode(_ type: UInt8.Type, forKey key: Key) throws -> UInt8 { try document.integer(type, at: value(key)) }
-    func decode(_ type: UInt16.Type, forKey key: Key) throws -> UInt16 { try document.integer(type, at: value(key)) }
-    func decode(_ type: UInt32.Type, forKey key: Key) throws -> UInt32 { try document.integer(type, at: value(key)) }
-    func decode(_ type: UInt64.Type, forKey key: Key) throws -> UInt64 { try document.integer(type, at: value(key)) }
     func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 { try document.integer(type, at: value(key)) }
+
+    @inline(__always)
+    func decode<Value: FixedWidthInteger & Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
+        try document.integer(type, at: value(key))
+    }
 
     func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
         try document.decode(type, at: value(key))
@@ -176,8 +166,10 @@ struct ArrayReader: UnkeyedDecodingContainer {
         currentIndex += 1
     }
 
-    private mutating func integer<Value: FixedWidthInteger>(_ type: Value.Type) throws -> Value {
-        let value = try document.integer(type, at: element(type))
+    /// Reads the next element. A failure leaves it in place, so that the type can try another way.
+    @inline(__always)
+    private mutating func read<Value>(_ type: Value.Type, by body: (Document, Int) throws -> Value) throws -> Value {
+        let value = try body(document, element(type))
         advance()
         return value
     }
@@ -188,64 +180,31 @@ struct ArrayReader: UnkeyedDecodingContainer {
         return true
     }
 
-    mutating func decode(_ type: Bool.Type) throws -> Bool {
-        let value = try document.bool(at: element(type))
-        advance()
-        return value
-    }
+    mutating func decode(_ type: Bool.Type) throws -> Bool { try read(type) { try $0.bool(at: $1) } }
+    mutating func decode(_ type: String.Type) throws -> String { try read(type) { try $0.string(at: $1) } }
+    mutating func decode(_ type: Double.Type) throws -> Double { try read(type) { try $0.double(at: $1) } }
+    mutating func decode(_ type: Float.Type) throws -> Float { try read(type) { try $0.float(at: $1) } }
+    mutating func decode(_ type: Int128.Type) throws -> Int128 { try read(type) { try $0.integer(type, at: $1) } }
+    mutating func decode(_ type: UInt128.Type) throws -> UInt128 { try read(type) { try $0.integer(type, at: $1) } }
 
-    mutating func decode(_ type: String.Type) throws -> String {
-        let value = try document.string(at: element(type))
-        advance()
-        return value
+    @inline(__always)
+    mutating func decode<Value: FixedWidthInteger & Decodable>(_ type: Value.Type) throws -> Value {
+        try read(type) { try $0.integer(type, at: $1) }
     }
-
-    mutating func decode(_ type: Double.Type) throws -> Double {
-        let value = try document.double(at: element(type))
-        advance()
-        return value
-    }
-
-    mutating func decode(_ type: Float.Type) throws -> Float {
-        let value = try document.float(at: element(type))
-        advance()
-        return value
-    }
-
-    mutating func decode(_ type: Int.Type) throws -> Int { try integer(type) }
-    mutating func decode(_ type: Int8.Type) throws -> Int8 { try integer(type) }
-    mutating func decode(_ type: Int16.Type) throws -> Int16 { try integer(type) }
-    mutating func decode(_ type: Int32.Type) throws -> Int32 { try integer(type) }
-    mutating func decode(_ type: Int64.Type) throws -> Int64 { try integer(type) }
-    mutating func decode(_ type: Int128.Type) throws -> Int128 { try integer(type) }
-    mutating func decode(_ type: UInt.Type) throws -> UInt { try integer(type) }
-    mutating func decode(_ type: UInt8.Type) throws -> UInt8 { try integer(type) }
-    mutating func decode(_ type: UInt16.Type) throws -> UInt16 { try integer(type) }
-    mutating func decode(_ type: UInt32.Type) throws -> UInt32 { try integer(type) }
-    mutating func decode(_ type: UInt64.Type) throws -> UInt64 { try integer(type) }
-    mutating func decode(_ type: UInt128.Type) throws -> UInt128 { try integer(type) }
 
     mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        let value = try document.decode(type, at: element(type))
-        advance()
-        return value
+        try read(type) { try $0.decode(type, at: $1) }
     }
 
     mutating func nestedContainer<Key: CodingKey>(keyedBy _: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        let reader = try ObjectReader<Key>(document, element(KeyedDecodingContainer<Key>.self))
-        advance()
-        return KeyedDecodingContainer(reader)
+        try read(KeyedDecodingContainer<Key>.self) { KeyedDecodingContainer(try ObjectReader<Key>($0, $1)) }
     }
 
     mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        let reader = try ArrayReader(document, element((any UnkeyedDecodingContainer).self))
-        advance()
-        return reader
+        try read((any UnkeyedDecodingContainer).self) { try ArrayReader($0, $1) }
     }
 
     mutating func superDecoder() throws -> any Decoder {
-        let decoder = ValueDecoder(document: document, index: try element((any Decoder).self))
-        advance()
-        return decoder
+        try read((any Decoder).self) { ValueDecoder(document: $0, index: $1) }
     }
 }

@@ -247,8 +247,7 @@ extension JSONValue: Codable {
 extension Document {
     /// The value at `index`, of any type.
     func value(at index: Int) throws -> JSONValue {
-        let token = tokens[index]
-        switch token.kind {
+        switch tokens[index].kind {
         case .null: return .null
         case .isTrue: return .bool(true)
         case .isFalse: return .bool(false)
@@ -257,21 +256,10 @@ extension Document {
         case .integer:
             if let value = try? integer(Int64.self, at: index) { return .integer(value) }
             return .unsigned(try integer(UInt64.self, at: index))
-        case .array:
-            var elements: [JSONValue] = []
-            elements.reserveCapacity(Int(token.extra))
-            var element = index + 1
-            while element < Int(token.next) {
-                elements.append(try value(at: element))
-                element = Int(tokens[element].next)
-            }
-            return .array(elements)
+        case .array: return .array(try children(of: index).map { try value(at: $0) })
         case .object:
-            var members: [JSONObject.Member] = []
-            var key = index + 1
-            while key < Int(token.next) {
-                members.append(JSONObject.Member(key: text(at: key), value: try value(at: key + 1)))
-                key = Int(tokens[key + 1].next)
+            let members = try children(of: index).map {
+                JSONObject.Member(key: text(at: $0), value: try value(at: $0 + 1))
             }
             return .object(JSONObject(distinct: members))
         }

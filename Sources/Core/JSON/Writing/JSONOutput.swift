@@ -149,9 +149,7 @@ final class JSONOutput {
     /// Before a member's value: comma, key, colon.
     @inline(__always)
     func beginMember(_ key: String, at place: Position, isSorted: Bool) {
-        enter(place)
-        separate()
-        if isSorted { memberStarts.append(bytes.count) }
+        beginElement(at: place, isSorted: isSorted)
         append(key)
         bytes.append(ASCII.colon)
     }

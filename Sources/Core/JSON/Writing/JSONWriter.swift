@@ -123,9 +123,7 @@ extension JSON {
         writer.object(members)
         return writer.take()
     }
-}
 
-extension JSON {
     /// An array; `write` writes each element.
     package static func array<Element>(_ elements: [Element], _ write: (inout JSONWriter, Element) -> Void) -> [UInt8] {
         var writer = JSONWriter(reserving: 256)

@@ -47,17 +47,10 @@ extension ValueEncoder: SingleValueEncodingContainer {
         output.append(value)
     }
 
-    func encode(_ value: Int) { integer(value) }
-    func encode(_ value: Int8) { integer(value) }
-    func encode(_ value: Int16) { integer(value) }
-    func encode(_ value: Int32) { integer(value) }
-    func encode(_ value: Int64) { integer(value) }
+    // One generic method satisfies the requirements for all integers, except those of 128 bits: their default
+    // implementations, which throw, would be preferred to it.
+    @inline(__always) func encode(_ value: some FixedWidthInteger & Encodable) { integer(value) }
     func encode(_ value: Int128) { integer(value) }
-    func encode(_ value: UInt) { integer(value) }
-    func encode(_ value: UInt8) { integer(value) }
-    func encode(_ value: UInt16) { integer(value) }
-    func encode(_ value: UInt32) { integer(value) }
-    func encode(_ value: UInt64) { integer(value) }
     func encode(_ value: UInt128) { integer(value) }
 
     func encode<Value: Encodable>(_ value: Value) throws { try attempt { try output.encode(value) } }
@@ -123,17 +116,8 @@ struct ObjectWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
 
     func encode(_ value: Double, forKey key: Key) throws { try attempt(key) { try output.append(value) } }
     func encode(_ value: Float, forKey key: Key) throws { try attempt(key) { try output.append(value) } }
-    func encode(_ value: Int, forKey key: Key) { integer(value, key) }
-    func encode(_ value: Int8, forKey key: Key) { integer(value, key) }
-    func encode(_ value: Int16, forKey key: Key) { integer(value, key) }
-    func encode(_ value: Int32, forKey key: Key) { integer(value, key) }
-    func encode(_ value: Int64, forKey key: Key) { integer(value, key) }
+    @inline(__always) func encode(_ value: some FixedWidthInteger & Encodable, forKey key: Key) { integer(value, key) }
     func encode(_ value: Int128, forKey key: Key) { integer(value, key) }
-    func encode(_ value: UInt, forKey key: Key) { integer(value, key) }
-    func encode(_ value: UInt8, forKey key: Key) { integer(value, key) }
-    func encode(_ value: UInt16, forKey key: Key) { integer(value, key) }
-    func encode(_ value: UInt32, forKey key: Key) { integer(value, key) }
-    func encode(_ value: UInt64, forKey key: Key) { integer(value, key) }
     func encode(_ value: UInt128, forKey key: Key) { integer(value, key) }
     func encode<Value: Encodable>(_ value: Value, forKey key: Key) throws {
         try attempt(key) { try output.encode(value) }
@@ -169,12 +153,6 @@ struct ArrayWriter: UnkeyedEncodingContainer {
     let place: JSONOutput.Position
     let isSorted: Bool
     private(set) var count = 0
-
-    init(output: JSONOutput, place: JSONOutput.Position, isSorted: Bool) {
-        self.output = output
-        self.place = place
-        self.isSorted = isSorted
-    }
 
     var codingPath: [any CodingKey] { output.path(of: place) }
 
@@ -228,17 +206,8 @@ struct ArrayWriter: UnkeyedEncodingContainer {
         try attempt { try output.append(value) }
     }
 
-    mutating func encode(_ value: Int) { integer(value) }
-    mutating func encode(_ value: Int8) { integer(value) }
-    mutating func encode(_ value: Int16) { integer(value) }
-    mutating func encode(_ value: Int32) { integer(value) }
-    mutating func encode(_ value: Int64) { integer(value) }
+    @inline(__always) mutating func encode(_ value: some FixedWidthInteger & Encodable) { integer(value) }
     mutating func encode(_ value: Int128) { integer(value) }
-    mutating func encode(_ value: UInt) { integer(value) }
-    mutating func encode(_ value: UInt8) { integer(value) }
-    mutating func encode(_ value: UInt16) { integer(value) }
-    mutating func encode(_ value: UInt32) { integer(value) }
-    mutating func encode(_ value: UInt64) { integer(value) }
     mutating func encode(_ value: UInt128) { integer(value) }
 
     mutating func encode<Value: Encodable>(_ value: Value) throws {

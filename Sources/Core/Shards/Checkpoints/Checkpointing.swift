@@ -27,9 +27,8 @@ extension ShardMachine {
             settings.broken.contains(.forgetWork)
             ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.third)
         result.rest = ShardMeta(
-            keys: keys, clock: clock, work: stored, version: version,
-            graveyard: graveyard, quarantines: quarantines)
-        result.rest?.forms = forms
+            buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
+            version: version, forms: forms, graveyard: graveyard, quarantines: quarantines)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let taken = channels.takeChanges().rows
         if !settings.broken.contains(.forgetLanes) { result.sessions += taken }
@@ -63,9 +62,7 @@ extension ShardMachine {
         guard var underWay = checkpoint, !underWay.isMade, underWay.missing > 0 else { return [] }
         checkpoint = nil
         defer { checkpoint = underWay }
-        var requests = underWay.rebuilds.map {
-            load(of: $0, isRebuild: true)
-        }
+        var requests = underWay.rebuilds.map { load(of: $0, isRebuild: true) }
         underWay.rebuilds = []
         while requests.count < limit, underWay.nextLoad < underWay.entities.count {
             let captured = underWay.entities[underWay.nextLoad]
@@ -122,6 +119,12 @@ struct CheckpointUnderWay: Sendable {
     var hasMigratedStates = false
     var isMade = false
 
+    /// Supplies the content that one of `entities` was missing.
+    mutating func fill(_ offset: Int, with content: EntityRow.Content?) {
+        entities[offset].content = content
+        missing -= 1
+    }
+
     struct Captured: Sendable {
         /// Its index in the entity table.
         var position: Int
@@ -173,19 +176,9 @@ struct ShardMeta: Sendable {
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<String> = []
 
-    init(
-        keys: KeyTable, clock: ShardClock, work: StoredWork, version: UInt32, graveyard: ErasureTable,
-        quarantines: Set<String>
-    ) {
-        self.graveyard = graveyard
-        self.quarantines = quarantines
-        self.work = work
-        self.version = version
-        buckets = Array(keys.buckets)
-        newestKey = keys.newest
-        age = clock.age
-        now = clock.now
-    }
+}
+
+extension ShardMeta {
 
     init(json: [UInt8]) throws(MalformedBytes) {
         if json.isEmpty { return }
@@ -202,9 +195,7 @@ struct ShardMeta: Sendable {
             graveyard = form.graveyard ?? ErasureTable()
             graveyard.hasBlanks = form.hasBlanks ?? false
             quarantines = Set(form.quarantines ?? [])
-            buckets = form.keyBuckets.map {
-                KeyTable.Bucket(through: LogIndex($0.through), count: $0.count, newest: $0.newest)
-            }
+            buckets = form.keyBuckets
         } catch {
             throw MalformedBytes("the checkpoint's meta value cannot be read: \(error)")
         }
@@ -216,9 +207,7 @@ struct ShardMeta: Sendable {
     /// - Complexity: below format floor 3, linear in open work items: do not call it on the node's loop.
     func json() -> [UInt8] {
         var form = Form(
-            newestKey: newestKey,
-            keyBuckets: buckets.map { Form.Bucket(through: $0.through.rawValue, count: $0.count, newest: $0.newest) },
-            age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
+            newestKey: newestKey, keyBuckets: buckets, age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
         if version > 1 { form.version = version }
         if forms.newest != nil { form.forms = forms }
         if !graveyard.isEmpty { form.graveyard = graveyard }
@@ -241,7 +230,7 @@ struct ShardMeta: Sendable {
 
     private struct Form: Codable {
         var newestKey: Int64
-        var keyBuckets: [Bucket]
+        var keyBuckets: [KeyTable.Bucket]
         /// Written from format 2 on.
         var age: Int64?
         var now: Int64?
@@ -259,10 +248,5 @@ struct ShardMeta: Sendable {
         var hasBlanks: Bool?
         var quarantines: [String]?
 
-        struct Bucket: Codable {
-            var through: UInt64
-            var count: Int
-            var newest: Int64
-        }
     }
 }

@@ -69,9 +69,7 @@ public struct StoredState: Hashable, Sendable {
     }
 
     /// How many events could not be applied.
-    public var unappliedCount: Int {
-        unapplied.flatMap(EventRun.runs)?.reduce(0) { $0 + (EventArray.count($1.events) ?? 0) } ?? 0
-    }
+    public var unappliedCount: Int { unapplied.flatMap(EventRun.runs)?.eventCount ?? 0 }
 
     public var isQuarantined: Bool { unapplied != nil }
 
@@ -206,20 +204,15 @@ extension ShardMachine {
         }
         var slot = stored
         for (offset, run) in events.enumerated() {
-            if offset == awaited { fill(place, from: slot) }
+            if offset == awaited { checkpoint?.fill(place, with: slot.checkpointContent) }
             try slot.append(run)
         }
-        if events.count == awaited { fill(place, from: slot) }
+        if events.count == awaited { checkpoint?.fill(place, with: slot.checkpointContent) }
         entities.slots[position].base = slot.base
         entities.slots[position].unapplied = slot.unapplied
         entities.slots[position].unappliedReason = slot.unappliedReason
         entities.slots[position].isUnversioned = slot.isUnversioned
         entities.settle(position)
-    }
-
-    private mutating func fill(_ place: Int, from slot: EntitySlot) {
-        checkpoint?.entities[place].content = slot.checkpointContent
-        checkpoint?.missing -= 1
     }
 
     /// A slot with exactly what the journal has.
@@ -281,15 +274,15 @@ extension ShardMachine {
         let isOwn = stored.version.map { forms.isOwn($0, runtime) } ?? (runtime.isSteady || clock.age == nil)
         do throws(Unreadable) {
             if isOwn || settings.broken.contains(.useForeignState) {
-                return .value(try runtime.value(fromState: stored.state), revision: stored.revision)
+                return .value(try runtime.decodeState(stored.state), revision: stored.revision)
             }
             guard let version = stored.version.map(forms.version) ?? (isAllThereIs ? 1 : nil) else {
                 return .unreadable(stored, reason: "it has no code version")
             }
             if version == runtime.version, stored.version == nil {
-                return .value(try runtime.value(fromState: stored.state), revision: stored.revision)
+                return .value(try runtime.decodeState(stored.state), revision: stored.revision)
             }
-            if version < runtime.version, let value = try runtime.value(upgrading: stored.state, from: version) {
+            if version < runtime.version, let value = try runtime.upgradeState(stored.state, version) {
                 return .value(value, revision: stored.revision)
             }
             // Nobody sees this reason, as a rebuild follows.

@@ -67,15 +67,10 @@ public struct EntityRow: Sendable {
         case nothing
     }
 
-    public init(entity: [UInt8], stored: StoredState) {
-        self.init(entity: entity, content: .stored(stored))
-    }
+}
 
-    init(entity: [UInt8], content: Content, version: UInt32? = nil) {
-        self.entity = entity
-        self.content = content
-        self.version = version
-    }
+extension EntityRow {
+    public init(entity: [UInt8], stored: StoredState) { self.init(entity: entity, content: .stored(stored)) }
 
     /// Without events that could not be applied.
     public var revision: UInt64 {
@@ -110,9 +105,8 @@ public struct EntityRow: Sendable {
             return StoredState(revision: revision, state: state, version: version, unapplied: unapplied)
         } catch {
             if let (state, events) = value.substitute() {
-                let count = events.reduce(0) { $0 + (EventArray.count($1.events) ?? 0) }
                 return StoredState(
-                    revision: revision - UInt64(count), state: state, version: version,
+                    revision: revision - UInt64(events.eventCount), state: state, version: version,
                     unapplied: EventRun.text(events + (runs ?? [])))
             }
             return StoredState(

@@ -21,9 +21,11 @@ public struct KindRuntime: Sendable {
     package var form: KindForm?
     /// Whether states without a version can be used, as the kind has never changed.
     public let isSteady: Bool
-    private let decodeState: @Sendable ([UInt8]) throws(Unreadable) -> any EntityValue
+    /// Decodes what `encoded()` gave.
+    let decodeState: @Sendable ([UInt8]) throws(Unreadable) -> any EntityValue
     private let findUnreadable: @Sendable (EventRun) -> UnreadableEvent?
-    private let upgradeState: @Sendable ([UInt8], UInt32) throws(Unreadable) -> (any EntityValue)?
+    /// Converts a state of an earlier version by the author's `upgrade`; nil to rebuild it from events.
+    let upgradeState: @Sendable ([UInt8], _ version: UInt32) throws(Unreadable) -> (any EntityValue)?
 
     /// Traps if the kind's name is malformed.
     public init<E: Entity>(_ type: E.Type) {
@@ -84,14 +86,6 @@ public struct KindRuntime: Sendable {
 
     /// Versions begin at 1.
     public var isAbsent: Bool { version == 0 }
-
-    /// Decodes what `encoded()` gave.
-    func value(fromState state: [UInt8]) throws(Unreadable) -> any EntityValue { try decodeState(state) }
-
-    /// Converts a state of an earlier version by the author's `upgrade`; nil to rebuild it from events.
-    func value(upgrading state: [UInt8], from version: UInt32) throws(Unreadable) -> (any EntityValue)? {
-        try upgradeState(state, version)
-    }
 }
 
 extension TypedKind {
@@ -102,7 +96,7 @@ extension TypedKind {
         guard let ofClients = type.denial(named: name, isOwn: false, isMessage: false) else { return decide }
         let ofMessages = type.denial(named: name, isOwn: false, isMessage: true)
         return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
-            let isMessage = if case .session(let request) = context.request { request.isFromShard } else { false }
+            let isMessage = context.request?.isFromShard ?? false
             if !context.isOwn, let denial = isMessage ? ofMessages : ofClients { throw denial }
             return try decide(payload, entity, context)
         }
@@ -118,6 +112,9 @@ public struct UnreadableEvent: Sendable {
 }
 
 extension KindRuntime {
+    /// The number of events in a JSON array; nil if it is not an array. Does not parse the events.
+    public static func count(ofEvents events: [UInt8]) -> Int? { EventArray.count(events) }
+
     /// The first event of a run that the kind cannot read; nil if it can read all. Applies nothing.
     public func unreadable(in run: EventRun) -> UnreadableEvent? { findUnreadable(run) }
 
@@ -126,7 +123,7 @@ extension KindRuntime {
 
     /// A state of an earlier version, converted by the author's `upgrade`, as JSON; nil if that has no result for it.
     public func upgraded(_ stored: StoredState) -> [UInt8]? {
-        try? value(upgrading: stored.state, from: stored.version ?? 1)?.encoded()
+        try? upgradeState(stored.state, stored.version ?? 1)?.encoded()
     }
 }
 
@@ -156,14 +153,12 @@ public struct EntityReplay: Sendable {
     /// Applies all events of one command, or none.
     /// - Throws: `.quarantined` for an event that the kind cannot read.
     public mutating func apply(all run: EventRun) throws(Failure) {
-        let count: Int
         do throws(Unreadable) {
-            count = try value.apply(run)
+            revision += UInt64(try value.apply(run))
         } catch {
             throw Failure(
                 .quarantined, "what follows revision \(revision) cannot be read as events of \(kind): \(error.reason)")
         }
-        revision += UInt64(count)
     }
 
     /// The state as JSON.
@@ -178,11 +173,6 @@ public struct EntityReplay: Sendable {
     /// Whether a stored state is equal: in its bytes, or, as older programs may write it differently, after decoding.
     public func isSame(as stored: [UInt8], of runtime: KindRuntime) -> Bool {
         guard let own = try? value.encoded() else { return false }
-        return own == stored || own == (try? runtime.value(fromState: stored).encoded())
+        return own == stored || own == (try? runtime.decodeState(stored).encoded())
     }
-}
-
-extension KindRuntime {
-    /// The number of events in a JSON array; nil if it is not an array. Does not parse the events.
-    public static func count(ofEvents events: [UInt8]) -> Int? { EventArray.count(events) }
 }

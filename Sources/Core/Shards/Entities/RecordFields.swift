@@ -159,6 +159,10 @@ public struct EventRun: Hashable, Sendable {
     }
 }
 
+extension Sequence<EventRun> {
+    var eventCount: Int { reduce(0) { $0 + (EventArray.count($1.events) ?? 0) } }
+}
+
 /// How an `EntryRecord` stores an outcome.
 ///
 /// With events, its reply field is the reply. Without, it may be a refusal, so it has a member that says which:
@@ -224,6 +228,13 @@ extension RecordMetadata: DirectJSON {
 }
 
 extension EntryRecord {
+    /// A record that concerns the shard and no entity.
+    init(at time: WallTime, details: Details) {
+        self.init(
+            entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: nil, fingerprint: 0, reply: [],
+            recordedAt: time, details: details)
+    }
+
     /// The caller, as the decision saw it in its context; nil if there was none, or for older formats.
     package var caller: String? {
         guard let metadata = details?.metadata, !metadata.isEmpty else { return nil }

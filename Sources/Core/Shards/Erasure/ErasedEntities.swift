@@ -10,12 +10,6 @@ public struct ErasedEntity: Codable, Hashable, Sendable {
     public var revision: UInt64
     /// Keyed hashes of its idempotency keys, as long as the shard remembers them.
     public var keys: [String]
-
-    init(entity: UInt64, revision: UInt64, keys: [UInt64]) {
-        self.entity = String(entity, radix: 16)
-        self.revision = revision
-        self.keys = keys.map { String($0, radix: 16) }
-    }
 }
 
 /// A page of the entities that a shard has erased.
@@ -135,11 +129,8 @@ public struct LogEraser {
         let (recordedAt, age, version) = last ?? (WallTime(milliseconds: 0), .zero, 1)
         return erasures.compactMap { erasure in
             guard let actions = try? JSON.encode([Action.erase(erasure)]) else { return nil }
-            return EntryRecord(
-                entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: nil, fingerprint: 0, reply: [],
-                recordedAt: recordedAt,
-                details: EntryRecord.Details(age: age, version: version, salt: .random(), actions: actions)
-            ).encoded()
+            let details = EntryRecord.Details(age: age, version: version, salt: .random(), actions: actions)
+            return EntryRecord(at: recordedAt, details: details).encoded()
         }
     }
 }

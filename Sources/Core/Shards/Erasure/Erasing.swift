@@ -60,11 +60,10 @@ extension ShardMachine {
                 entities.settle(position)
                 if let grave = graveyard.grave(of: entity) {
                     // A repeated erasure without new events in between.
-                    let outcome = CommandResult(json: Array("null".utf8))
                     return .done(
                         StoredReply(
                             index: LogIndex(grave.index), term: appliedTerm, revision: grave.revision, fingerprint: 0,
-                            outcome: outcome))
+                            outcome: .null()))
                 }
                 throw Failure(
                     .notFound,
@@ -83,8 +82,7 @@ extension ShardMachine {
             let payload = record(wall: wall, at: instant, salt: salt, actions: json)
             let proposal = Proposal(
                 position: position, value: runtime.initial, revision: revision, request: nil, fingerprint: 0,
-                outcome: CommandResult(json: Array("null".utf8)),
-                recordedAt: clock.time, age: clock.reading, actions: [.erase(erasure)])
+                outcome: .null(), recordedAt: clock.time, age: clock.reading, actions: [.erase(erasure)])
             return .propose(StagedRecord(payload, proposal))
         } catch {
             return .reject(error)
@@ -131,9 +129,7 @@ extension ShardMachine {
         keys.erase(where: isErased)
         sessions.erase(Set(indexes))
         channels.erase(Set(indexes))
-        var ended: [WorkItem] = []
-        work.removeAll(of: erasure, ended: { ended.append($0) })
-        for item in ended {
+        for item in work.removeAll(of: erasure) {
             schedule?.end(item)
             completing.remove(item.id)
         }
@@ -144,12 +140,11 @@ extension ShardMachine {
     private mutating func fillErased(_ position: Int) {
         let (slot, place) = (entities.slots[position], entities.slots[position].checkpointPosition)
         guard place >= 0, let captured = checkpoint?.entities[place], captured.content == nil else { return }
-        let events = slot.unapplied.prefix(captured.unapplied).reduce(0) { $0 + (EventArray.count($1.events) ?? 0) }
+        let events = slot.unapplied.prefix(captured.unapplied).eventCount
         let lost = StoredState(
             revision: slot.base.revision + UInt64(events), state: StoredState.lost, version: runtime.version,
             unapplied: RecordedOutcome.noEvents)
-        checkpoint!.entities[place].content = .stored(lost)
-        checkpoint!.missing -= 1
+        checkpoint!.fill(place, with: .stored(lost))
     }
 }
 
@@ -204,7 +199,10 @@ struct ErasureTable: Codable, Hashable, Sendable {
             .filter { $0.hash >= first && (isLast || $0.hash < end) }.sorted { $0.hash < $1.hash }
         return ErasurePage(
             pepper: pepper,
-            erased: found.map { ErasedEntity(entity: $0.hash, revision: $0.grave.revision, keys: $0.grave.keys) },
+            erased: found.map {
+                ErasedEntity(
+                    entity: Self.name($0.hash), revision: $0.grave.revision, keys: $0.grave.keys.map(Self.name))
+            },
             next: isLast ? nil : end)
     }
 

@@ -15,9 +15,13 @@ public struct CommandResult: Hashable, Sendable {
 
     public var isRefusal: Bool { refusalMessage != nil }
 
+    /// An answer whose reply or refusal is `null`.
+    static func null(refusalMessage: String? = nil) -> CommandResult {
+        CommandResult(json: Array("null".utf8), refusalMessage: refusalMessage)
+    }
+
     /// Recorded for a command that crashes the process that decides it.
-    static let fatal = CommandResult(
-        json: Array("null".utf8),
+    static let fatal = null(
         refusalMessage:
             "the program's code ends the process when it decides this command; the command was not executed and will not be under "
             + "this request id. Fix the entity's decide, or send another command.")
@@ -81,10 +85,6 @@ public struct Answer: Hashable, Sendable {
     /// The entity's revision that it was decided on.
     public var revision: UInt64
 
-    public init(outcome: CommandResult, revision: UInt64) {
-        self.outcome = outcome
-        self.revision = revision
-    }
 }
 
 /// A leader's decision on its way into the log.
@@ -138,10 +138,6 @@ public struct ReadAnswer: Hashable, Sendable {
     public var json: [UInt8]
     public var revision: UInt64
 
-    public init(json: [UInt8], revision: UInt64) {
-        self.json = json
-        self.revision = revision
-    }
 }
 
 /// Which state a query sees.
@@ -157,8 +153,4 @@ public struct Applied: Hashable, Sendable {
     public var entity: [UInt8]
     public var reply: StoredReply
 
-    public init(entity: [UInt8], reply: StoredReply) {
-        self.entity = entity
-        self.reply = reply
-    }
 }

@@ -91,16 +91,12 @@ extension ShardMachine {
             return .answered(.attach(try matching(pending.fingerprint, fingerprint, pending.index)))
         }
         guard !graveyard.hasKey(key.key, of: key.entity) else { throw Self.erased }
-        switch keys.lookup(key) {
-        case .recorded(let reply):
+        let found = keys.lookup(key)
+        if case .recorded(let reply) = found {
             return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
-        case .absent, .unknown:
-            guard keys.count + proposals.keyCount < settings.keysMax else {
-                throw tooManyKeys()
-            }
-            if case .unknown = keys.lookup(key) { return .keyUnknown(key.key) }
-            return .none
         }
+        guard keys.count + proposals.keyCount < settings.keysMax else { throw tooManyKeys() }
+        return if case .unknown = found { .keyUnknown(key.key) } else { .none }
     }
 
     /// Callers with idempotency keys cannot wait until there is room.
@@ -147,9 +143,7 @@ extension StoredReply {
     /// The answer about an erased receiver says only whether it had accepted the message.
     fileprivate var ofErased: StoredReply {
         var reply = self
-        reply.outcome = CommandResult(
-            json: Array("null".utf8),
-            refusalMessage: outcome.isRefusal ? "the receiver had refused it, and is erased" : nil)
+        reply.outcome = .null(refusalMessage: outcome.isRefusal ? "the receiver had refused it, and is erased" : nil)
         return reply
     }
 }

@@ -36,8 +36,8 @@ struct KeyTable: Sendable {
         }
     }
 
-    /// Consecutively recorded keys.
-    struct Bucket: Hashable, Sendable {
+    /// Consecutively recorded keys. Checkpoints store it as JSON.
+    struct Bucket: Codable, Hashable, Sendable {
         var through: LogIndex
         var count: Int
         /// The value of `KeyTable.newest` when the newest of them was recorded.
@@ -81,13 +81,14 @@ struct KeyTable: Sendable {
 
     /// Records the reply to the command under `key`, committed at `reply.index`.
     mutating func record(_ key: Key, _ reply: StoredReply, recordedAt: WallTime) {
-        if !hasAge { newest = max(newest, recordedAt.milliseconds) }
         known[key] = Known(reply: reply, isSaved: false)
         unsaved.append(KeyRow(entity: key.entity, key: key.key, recordedAt: recordedAt, reply: reply))
-        count(reply.index)
+        countKey(at: reply.index, recordedAt: recordedAt)
     }
 
-    private mutating func count(_ index: LogIndex) {
+    /// Counts a key without storing it, which is all that is left to do if its entity is erased.
+    mutating func countKey(at index: LogIndex, recordedAt: WallTime) {
+        if !hasAge { newest = max(newest, recordedAt.milliseconds) }
         if let last = buckets.last, last.count < settings.memory.keysPerBucket {
             buckets[buckets.count - 1] = Bucket(through: index, count: last.count + 1, newest: newest)
         } else {
@@ -95,12 +96,6 @@ struct KeyTable: Sendable {
         }
         count += 1
         forget()
-    }
-
-    /// Counts a key whose entity is erased.
-    mutating func recordBlank(at index: LogIndex, recordedAt: WallTime) {
-        if !hasAge { newest = max(newest, recordedAt.milliseconds) }
-        count(index)
     }
 
     /// Forgets the keys of entities that `isErased` names. They are still counted, as the count decides when keys are

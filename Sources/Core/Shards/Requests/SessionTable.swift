@@ -114,14 +114,8 @@ struct SessionTable: Sendable {
     }
 
     private mutating func add(_ session: Session) -> Int {
-        let position: Int
-        if let reused = free.popLast() {
-            position = reused
-            sessions[position] = session
-        } else {
-            position = sessions.count
-            sessions.append(session)
-        }
+        let position = free.popLast() ?? sessions.count
+        if position < sessions.count { sessions[position] = session } else { sessions.append(session) }
         positions[session.client] = position
         newest = max(newest, session.opened)
         return position

@@ -63,7 +63,7 @@ extension ShardMachine {
         guard command.work == nil, work.count >= min(settings.workMax, settings.timersMax) else { return }
         let growth = growth(by: actions, of: command.entity)
         guard growth.values.reduce(0, +) > 0 else { return }
-        let isMessage = if case .session(let request) = command.request { request.isFromShard } else { false }
+        let isMessage = command.request?.isFromShard ?? false
         for queue in actions.lazy.map(\.queue) where growth[queue, default: 0] > 0 {
             let (count, limit) = (work[queue]?.count ?? 0, limit(of: queue, floor: floor))
             // Messages that cause messages get twice the room: else a queue that callers filled could wait for itself.

@@ -113,8 +113,7 @@ extension ShardMachine {
     func refusal(on command: CommandRequest, _ failure: Failure) -> CommandResult? {
         guard case .session(let request) = command.request, request.isFromShard else { return nil }
         switch failure.code {
-        case .malformed, .unstorable, .tooLarge:
-            return CommandResult(json: Array("null".utf8), refusalMessage: failure.message)
+        case .malformed, .unstorable, .tooLarge: return .null(refusalMessage: failure.message)
         default: return nil
         }
     }

@@ -108,10 +108,9 @@ struct TimerKey: Hashable, Comparable, Sendable {
         left.entity == right.entity ? left.name < right.name : left.entity < right.entity
     }
 
-    init(entity: String, name: String) {
-        self.entity = entity
-        self.name = name
-    }
+}
+
+extension TimerKey {
 
     /// The key of a timer that is set or cancelled; nil for other actions.
     init?(_ action: Action, of entity: [UInt8]) {
@@ -156,6 +155,10 @@ extension SessionRequest {
     /// The `opened` of a channel's session. Shards never forget these sessions, and clients cannot use it.
     package static let channelEpoch = Int64.min + 1
     package var isFromShard: Bool { opened == Self.channelEpoch }
+}
+
+extension RequestID {
+    var isFromShard: Bool { if case .session(let request) = self { request.isFromShard } else { false } }
 }
 
 /// A shard's open messages, timers and effects. Depends on the log alone, so it is equal on every replica.
@@ -358,16 +361,14 @@ struct WorkTable: Sendable {
 
     /// Removes the items of an erased entity.
     /// - Complexity: linear in all items for a shard's first erasure, which sets the key of the hashes.
-    mutating func removeAll(of erasure: Erasure, ended: (WorkItem) -> Void) {
+    mutating func removeAll(of erasure: Erasure) -> [WorkItem] {
         if pepper != erasure.pepper {
             (pepper, byEntity) = (erasure.pepper, SortedMap())
             for item in items() { byEntity[entityKey(of: item)] = () }
         }
         let erased = items(of: erasure.entity, flows: 0...EntityKey.timer).sorted { $0.id < $1.id }
-        for item in erased {
-            remove(item)
-            ended(item)
-        }
+        for item in erased { remove(item) }
+        return erased
     }
 
     /// The next time of a repeating timer: missed runs are done once, and the rhythm stays the same.
