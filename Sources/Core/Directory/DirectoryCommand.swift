@@ -12,7 +12,7 @@ public enum DirectoryCommand: Hashable, Codable, Sendable {
     case join(file: UniqueID, name: String, address: NodeAddress, startCounter: UInt64, process: UniqueID)
     /// A member's process has started again; its counter must have grown.
     case started(node: NodeID, file: UniqueID, startCounter: UInt64, process: UniqueID, address: NodeAddress)
-    /// The coordinator's decision about a member: `up`, `down`, or, once it holds nothing, `removed`.
+    /// The coordinator's decision about a member: `up`, `down`, or, once it has no replicas, `removed`.
     case setStatus(node: NodeID, status: MemberStatus)
     /// An operator, or the node itself, asks for `node` to be emptied and then removed. It may be dead.
     case remove(node: NodeID)

@@ -39,7 +39,7 @@ public enum MemberStatus: String, Hashable, Codable, Sendable, CaseIterable {
     case leaving
     /// Silent for longer than `PlanSettings.downAfter`. It keeps its replicas until a spare takes over.
     case down
-    /// Holds nothing and never returns; its file is refused.
+    /// Has no replicas and never returns; its file is refused.
     case removed
 
     /// Whether the node has joined and is not leaving, so that it counts as a host of replicas.
@@ -92,20 +92,20 @@ extension DirectoryState {
         if arrival.name.isEmpty {
             // Another node may already have this name.
             var name = "node-\(nextNode)"
-            while holder(of: name) != nil { name += "x" }
+            while currentMember(named: name) != nil { name += "x" }
             return name
         }
         try Names.checkNode(arrival.name)
-        if let holder = holder(of: arrival.name) {
+        if let other = currentMember(named: arrival.name) {
             throw DirectoryRefusal(
                 .nameTaken,
-                "the name '\(arrival.name)' belongs to node \(holder.id) at \(holder.address); choose another, or remove that node first"
+                "the name '\(arrival.name)' belongs to node \(other.id) at \(other.address); choose another, or remove that node first"
             )
         }
         return arrival.name
     }
 
-    private func holder(of name: String) -> Member? {
+    private func currentMember(named name: String) -> Member? {
         members.first { $0.name == name && $0.status != .removed }
     }
 
@@ -128,7 +128,7 @@ extension DirectoryState {
         guard isSameStart || arrival.startCounter > member.startCounter else {
             throw DirectoryRefusal(
                 .staleJournal,
-                "node \(node) has started \(member.startCounter) times as far as the cluster knows, this journal says \(arrival.startCounter): it is an older copy, or two processes run on copies of one folder. Start on the newest folder; if it is lost, `holdfast node repair` sets this one aside and joins again"
+                "node \(node) has started \(member.startCounter) times as far as the cluster knows, this journal counts \(arrival.startCounter): it is an older copy, or two processes run on copies of one folder. Start on the newest folder; if it is lost, `holdfast node repair` sets this one aside and joins again"
             )
         }
         return [
@@ -153,7 +153,7 @@ extension DirectoryState {
     /// A removed node must not be in any configuration, as its vote would be missing.
     private func checkEmpty(_ node: NodeID) throws(DirectoryRefusal) {
         if let shard = shards.first(where: { $0.replicas.contains(node) || $0.reported.contains(node) }) {
-            throw DirectoryRefusal(.notEmpty, "node \(node) still holds a replica of \(shard.name)")
+            throw DirectoryRefusal(.notEmpty, "node \(node) still has a replica of \(shard.name)")
         }
         if directoryVoters.contains(node) {
             throw DirectoryRefusal(.notEmpty, "node \(node) is still a voter of the directory")
@@ -165,7 +165,7 @@ extension DirectoryState {
         if member.status == .leaving || member.status == .removed { return [] }
         guard members.contains(where: { $0.id != node && $0.status == .up }) else {
             throw DirectoryRefusal(
-                .lastNode, "node \(node) cannot be removed: no other node is up that could take what it holds")
+                .lastNode, "node \(node) cannot be removed: no other node is up that could take over its replicas")
         }
         let unpinned = shards.filter { $0.pinnedLeader == node }.map(\.unpinned)
         let leaving = DirectoryEvent.statusChanged(node: node, status: .leaving)
@@ -184,7 +184,7 @@ extension DirectoryState {
         for (offset, node) in sorted.enumerated() {
             guard let member = member(node), member.status != .removed else { throw .unknownNode("\(node)") }
             guard offset == 0 || sorted[offset - 1] != node else {
-                throw DirectoryRefusal(.malformedPlacement, "node \(node) stands twice among the nodes of \(what)")
+                throw DirectoryRefusal(.malformedPlacement, "node \(node) occurs twice among the nodes of \(what)")
             }
         }
         return sorted

@@ -4,7 +4,7 @@ import HoldfastPrimitives
 public enum Names {
     /// Checks the name of an entity kind: a letter, then letters, digits, `.`, `_` or `-`.
     ///
-    /// - Throws: `.malformedName`, which says what is wrong.
+    /// - Throws: `.malformedName`, with what is wrong.
     public static func checkKind(_ name: String) throws(DirectoryRefusal) {
         try check(name, what: "kind")
         guard let first = name.utf8.first, isLetter(first) else {
@@ -17,7 +17,7 @@ public enum Names {
 
     /// Checks the name of a node: letters, digits, `.`, `_` or `-`, and not digits alone, which would read as an id.
     ///
-    /// - Throws: `.malformedName`, which says what is wrong.
+    /// - Throws: `.malformedName`, with what is wrong.
     public static func checkNode(_ name: String) throws(DirectoryRefusal) {
         try check(name, what: "node")
         guard !name.utf8.allSatisfy(isDigit) else {
@@ -25,7 +25,7 @@ public enum Names {
         }
     }
 
-    /// - Throws: `.malformedName`, which says what is wrong.
+    /// - Throws: `.malformedName`, with what is wrong.
     package static func checkZone(_ name: String?, preferred: String? = nil) throws(DirectoryRefusal) {
         for case let name? in [name, preferred] { try check(name, what: "zone") }
         guard name == nil, let preferred else { return }
@@ -66,7 +66,7 @@ public struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Reads `host:port` or `[ipv6]:port`.
     ///
-    /// - Throws: `.malformedAddress`, which says what is wrong with `text`.
+    /// - Throws: `.malformedAddress`, with what is wrong with `text`.
     public init(_ text: String) throws(DirectoryRefusal) {
         guard let colon = text.utf8.lastIndex(of: UInt8(ascii: ":")) else {
             throw .malformedAddress(text, "it has no port; write host:port")

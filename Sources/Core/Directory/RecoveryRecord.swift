@@ -6,7 +6,7 @@ public struct RecoveryRecord: Hashable, Codable, Sendable {
     package var lineage: [NodeID]
     /// See `Term.epoch`.
     package var epoch: UInt64
-    /// Sorted by group. The directory is always the first, as it must take this record without an election.
+    /// Sorted by group. The directory is always the first, as it must append this record without an election.
     package var takeovers: [Takeover]
 
     package init(lineage: [NodeID], epoch: UInt64, takeovers: [Takeover]) {

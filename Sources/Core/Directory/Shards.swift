@@ -17,13 +17,13 @@ public struct KindRecord: Hashable, Codable, Sendable {
         self.firstGroup = firstGroup
     }
 
-    /// The number of the shard that holds `entity`. Part of the disk format: never change it.
+    /// The number of the shard that contains `entity`. Part of the disk format: never change it.
     public func shard(of entity: [UInt8]) -> Int {
         // The modulo of an unsigned number below 2⁶³ always fits.
         Int(Checksum.xxh64(entity) % UInt64(shards))
     }
 
-    /// The group that replicates the shard that holds `entity`.
+    /// The group that replicates the shard that contains `entity`.
     public func group(of entity: [UInt8]) -> GroupID {
         GroupID(firstGroup.rawValue + UInt32(shard(of: entity)))
     }
@@ -95,7 +95,7 @@ public struct ShardPlacement: Hashable, Codable, Sendable {
 }
 
 extension DirectoryState {
-    /// The replicas of a shard if the kind does not say otherwise.
+    /// The replicas of a shard unless the kind specifies another number.
     static let replicationDefault = 3
     static let replicationRange = 1...7
 
@@ -144,7 +144,7 @@ extension DirectoryState {
             placement.replicas = try checkedNodes(placement.replicas, of: shard.name)
             if let leader = placement.preferredLeader, !placement.replicas.contains(leader) {
                 throw DirectoryRefusal(
-                    .malformedPlacement, "node \(leader) is to lead \(shard.name) and holds no replica of it")
+                    .malformedPlacement, "node \(leader) is to lead \(shard.name) and has no replica of it")
             }
             // An operator has moved the shard meanwhile, so the planner must decide again.
             guard placement.pinnedLeader == shard.pinnedLeader else { continue }
@@ -244,7 +244,7 @@ extension DirectoryState {
         if let fullest = members.map({ replicas.counts.total($0.id) }).max(), fullest + 1 > Limits.groupsPerNodeMax {
             throw DirectoryRefusal(
                 .tooManyShards,
-                "with these shards a node would hold \(fullest + 1) groups, \(Limits.groupsPerNodeMax) is the most; register fewer shards or add nodes"
+                "with these shards a node would have \(fullest + 1) groups, \(Limits.groupsPerNodeMax) is the most; register fewer shards or add nodes"
             )
         }
         var owners = OwnerPlan(next, replicas.replicas, nodes, settings)

@@ -61,7 +61,7 @@ struct ZoneMap {
         }
     }
 
-    /// The fewest replicas that one zone must take if `count` of `nodes` get one each.
+    /// The fewest replicas that one zone must have if `count` of `nodes` get one each.
     func quota(for count: Int, among nodes: [NodeID]) -> Int {
         var quota = 1
         while limit(nodes, to: quota).count < min(count, nodes.count) { quota += 1 }

@@ -19,11 +19,11 @@ package enum Action: Hashable, Sendable {
     case done([UInt64])
     /// The item waits for an operator.
     case park(Parked)
-    /// An operator has it tried again.
+    /// An operator retries the item.
     case retry(UInt64)
-    /// An operator has dropped it.
+    /// An operator drops the item.
     case drop(UInt64)
-    /// The shard was restored into another cluster: skips numbers that it may have used after the backup.
+    /// The shard was restored into the cluster whose id has this hash: skips numbers that were used after the backup.
     case lineage(UInt64)
     /// Erases an entity.
     case erase(Erasure)
@@ -150,7 +150,7 @@ extension Action {
     }
 }
 
-/// A part of a shard's open work that its owner finds without a look at all timers.
+/// A part of a shard's open work that its owner finds without scanning all timers.
 package enum WorkFilter: Hashable, Sendable {
     /// Messages, effects and parked timers.
     case outbox
@@ -217,8 +217,8 @@ extension Action: Codable {
     }
 }
 
-// Replicas read every entry that has actions, and checkpoints store the open ones. So frequent actions skip the
-// containers of `Codable`, which take most of the time. A test checks that both ways give the same bytes.
+// Replicas read every entry that has actions, and checkpoints store the open ones. So they skip the slow containers of
+// `Codable`. A test checks that both ways give the same bytes.
 
 extension Action {
     /// Actions as an entry stores them: a JSON array with the same bytes as from `JSON.encode`.

@@ -50,12 +50,12 @@ public struct Counter: Entity, Hashable {
 
     /// The sum would leave the range of 64-bit integers; nothing was changed.
     public struct Overflow: Error, Codable, Hashable, CustomStringConvertible {
-        /// What the counter holds.
+        /// The counter's balance.
         public var balance: Int64
         /// What was to be added.
         public var by: Int64
 
-        /// A counter that holds `balance` and cannot take `by`.
+        /// The refusal to add `by` to `balance`.
         public init(balance: Int64, by: Int64) {
             self.balance = balance
             self.by = by

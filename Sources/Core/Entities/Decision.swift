@@ -7,7 +7,7 @@ public struct Decision<Event, Reply> {
     public var events: [Event]
     /// What the caller gets.
     public var reply: Reply
-    /// What is to follow: messages, timers, effects.
+    /// Messages, timers and effects.
     @inline(__always) package var actions: [Action] { chain?.all ?? [] }
     @usableFromInline var chain: ActionChain?
     /// Why one of them cannot be recorded.
@@ -31,13 +31,13 @@ public struct Decision<Event, Reply> {
 }
 
 extension Decision where Reply == Done {
-    /// Events, and no more to say than that they are done.
+    /// Events, with `Done` as the reply.
     @inlinable public init(_ events: Event...) { self.init(events: events, reply: Done()) }
 }
 
-/// The reply of a command that has nothing to say but that it is done. `{}` as JSON.
+/// The reply of a command that returns no value. `{}` as JSON.
 public struct Done: DirectJSON, Hashable {
-    /// The only one there is.
+    /// Creates the only value.
     public init() {}
 
     public init(json: JSONReader) throws { try json.requireObject() }
@@ -229,8 +229,8 @@ public protocol Effect: Codable, Sendable {
     static var name: String { get }
 }
 
-/// What a decision may know beside the entity's state. All of it but the answer to a message or effect is recorded with
-/// what was decided.
+/// What a decision may know beside the entity's state. All of it is recorded with the decision, except the answer to a
+/// message or effect.
 ///
 /// ```swift
 /// func decide(_ lease: Lease, in context: Context) throws(Denial) -> Decision<Event, Reply> {
@@ -298,7 +298,7 @@ extension Context {
 
     /// In the `refused` command of a message: the error that the receiver threw.
     ///
-    /// Nil as for ``reply(to:)``, and if the receiver could not decide the message; ``refusalMessage`` then says why.
+    /// Nil as for ``reply(to:)``, and if the receiver could not decide the message; ``refusalMessage`` explains it.
     public func refusal<C: Command>(of _: C.Type) -> C.Refusal? { answer?.value(of: C.self, isRefusal: true) }
 
     /// In the `refused` command of a message or the `failed` command of an effect: the reason, for a person.

@@ -142,7 +142,7 @@ public protocol Query<Target>: Codable, Sendable {
 /// An entity whose states always have JSON that can be read back, for example because it has only whole numbers and
 /// booleans. Its next state is not test-encoded before a command is acknowledged.
 ///
-/// `@Entity` adds it where it holds. If an entity adopts it wrongly, it can reach a state that cannot be stored.
+/// `@Entity` adds it where this is true. If an entity adopts it wrongly, it can reach a state that cannot be stored.
 public protocol AlwaysStorable {}
 
 extension Counter: AlwaysStorable {}
@@ -150,7 +150,7 @@ extension Counter: AlwaysStorable {}
 extension Entity {
     /// What is wrong with the kind's names and versions, in words for its author; nil if nothing is.
     ///
-    /// A command and a query are told apart by their names alone, in URLs and on command lines.
+    /// A command and a query are distinguished by their names alone, in URLs and on command lines.
     package static var flawOfKind: String? {
         guard StableName.isValid(kind) else { return "\(Self.self) is named “\(kind)”: \(StableName.rule)" }
         if StableName.isReserved(kind) {
@@ -174,7 +174,7 @@ extension Entity {
 
 }
 
-/// The form of the names of kinds, commands and queries, which stand in journals, on the wire and in URLs.
+/// The syntax of the names of kinds, commands and queries, which appear in journals, on the wire and in URLs.
 public enum StableName {
     /// The rule in words.
     public static let rule = "a name is 1 to 64 of a–z, A–Z, 0–9, - and _, and begins with a letter"
@@ -182,7 +182,7 @@ public enum StableName {
     /// Whether a kind's name is one of the cluster's own: `holdfast-consumer`.
     package static func isReserved(_ kind: String) -> Bool { kind.hasPrefix("holdfast-") }
 
-    /// Whether a name keeps to the rule.
+    /// Whether a name follows the rule.
     public static func isValid(_ name: String) -> Bool {
         guard Limits.nameBytes.contains(name.utf8.count) else { return false }
         for (offset, byte) in name.utf8.enumerated() {

@@ -28,8 +28,8 @@ public struct EntityID: Hashable, Sendable, CustomStringConvertible {
         guard isUTF8(bytes) else { throw Failure(.malformed, "the entity id is not UTF-8") }
     }
 
-    /// The shard that holds this entity, of `count` shards of its kind. It never changes, as it decides where data is
-    /// stored.
+    /// The shard that contains this entity, of `count` shards of its kind. It never changes, as it decides where data
+    /// is stored.
     public func shard(of count: Int) -> Int {
         precondition(count > 0, "an entity cannot be in one of \(count) shards")
         return Int(Checksum.xxh64(bytes) % UInt64(count))
@@ -71,7 +71,7 @@ public struct ShardID: Hashable, Comparable, Sendable, LosslessStringConvertible
 
 /// A message and the entity that it is for. Any node can route it.
 public struct ShardEnvelope<Message: Sendable>: Sendable {
-    /// Whom it is for.
+    /// The receiver.
     public var entityID: EntityID
     /// What is sent.
     public var message: Message

@@ -11,7 +11,7 @@ public struct Failure: Error, Hashable, Sendable, CustomStringConvertible {
     /// The request id under which the command was sent and may be sent again; nil if the caller gave none.
     public var requestID: String?
 
-    /// A failure of a kind, in words for a person.
+    /// Creates a failure with a message for a person.
     public init(_ code: Code, _ message: String, retryAfterMilliseconds: Int64? = nil, requestID: String? = nil) {
         self.code = code
         self.message = message

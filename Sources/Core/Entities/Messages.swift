@@ -7,7 +7,7 @@ public struct Commands<Target: Entity>: Sendable, ExpressibleByDictionaryLiteral
     public let listed: [(name: String, type: any Command<Target>.Type)]
     fileprivate let names: TypeNames
 
-    /// A type may stand under several names, as after a renaming: it is sent under the first, and taken under all.
+    /// A type may have several names, as after a renaming: it is sent under the first, and accepted under all.
     ///
     /// Trap: a name that is listed twice or malformed.
     public init(dictionaryLiteral elements: (String, any Command<Target>.Type)...) {
@@ -31,7 +31,7 @@ public struct Queries<Target: Entity>: Sendable, ExpressibleByDictionaryLiteral 
     public let listed: [(name: String, type: any Query<Target>.Type)]
     fileprivate let names: TypeNames
 
-    /// A type may stand under several names, as after a renaming: it is sent under the first, and taken under all.
+    /// A type may have several names, as after a renaming: it is sent under the first, and accepted under all.
     ///
     /// Trap: a name that is listed twice or malformed.
     public init(dictionaryLiteral elements: (String, any Query<Target>.Type)...) {

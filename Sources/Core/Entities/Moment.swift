@@ -5,7 +5,7 @@ public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConve
     /// Since 1970-01-01T00:00:00Z.
     public var milliseconds: Int64
 
-    /// So many milliseconds after 1970-01-01T00:00:00Z.
+    /// The moment that many milliseconds after 1970-01-01T00:00:00Z.
     public init(milliseconds: Int64) { self.milliseconds = milliseconds }
     package init(_ time: WallTime) { milliseconds = time.milliseconds }
 
@@ -38,15 +38,15 @@ public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConve
 
 // Disfavored, so that functions of the same names in an application or its libraries win.
 extension Duration {
-    /// So many times 60 seconds.
+    /// `count` times 60 seconds.
     @_disfavoredOverload
     public static func minutes(_ count: some BinaryInteger) -> Duration { seconds(count, times: 60) }
 
-    /// So many times 60 minutes.
+    /// `count` times 60 minutes.
     @_disfavoredOverload
     public static func hours(_ count: some BinaryInteger) -> Duration { seconds(count, times: 3_600) }
 
-    /// So many times 24 hours, whatever the clocks do. For a time of day, use a cron expression.
+    /// `count` times 24 hours, regardless of clock changes. For a time of day, use a cron expression.
     @_disfavoredOverload
     public static func days(_ count: some BinaryInteger) -> Duration { seconds(count, times: 86_400) }
 

@@ -13,7 +13,7 @@ public struct Receipt<Reply: Sendable>: Sendable {
     /// The entity's revision after the command: how many events it has had.
     public var revision: UInt64
 
-    /// A receipt of these parts.
+    /// Creates a receipt, for example in a test.
     public init(reply: Reply, shard: ShardID, index: LogIndex, term: Term, revision: UInt64) {
         self.reply = reply
         self.shard = shard
@@ -26,7 +26,7 @@ public struct Receipt<Reply: Sendable>: Sendable {
 extension Receipt: Equatable where Reply: Equatable {}
 extension Receipt: Hashable where Reply: Hashable {}
 
-/// How a command ends without a reply. There is no plain time-out: each case says whether anything happened.
+/// How a command ends without a reply. There is no plain time-out: each case states whether anything happened.
 ///
 /// ```swift
 /// do {
@@ -43,7 +43,7 @@ extension Receipt: Hashable where Reply: Hashable {}
 public enum CommandError<Refusal: Error>: Error {
     /// The entity refused the command. Nothing happened.
     case refused(Refusal)
-    /// Nothing happened and, under this request id, nothing will. The failure says whether to retry.
+    /// Nothing happened and, under this request id, nothing will. The failure states whether to retry.
     case notCommitted(Failure)
     /// It may have happened, or may still happen. Send it again under the same request id to find out.
     case outcomeUnknown(Failure)

@@ -8,11 +8,11 @@ package struct Schedule: Codable, Hashable, Sendable {
     package var cron: String
     package var zone: String
 
-    /// The first time after `now`. What is due beyond the year 9999 is due at the end of all time.
+    /// The first time after `now`. After the year 9999 it is the largest moment.
     ///
-    /// A time is due when the clocks first show it or a later one. An expression for every hour goes by the hours that
-    /// pass: those that come twice count twice.
-    /// - Throws: `.malformed` for an expression that cannot be read or is never due, and for a zone that there is not.
+    /// A time is due when the clocks first show it or a later one. An expression for every hour also runs in an hour
+    /// that a clock change repeats.
+    /// - Throws: `.malformed` for an expression that cannot be read or is never due, and for an unknown zone.
     package func next(after now: Moment) throws(Failure) -> Moment {
         let expression = try CronExpression(cron)
         let clocks = try ZoneClocks(zone)
@@ -84,7 +84,7 @@ private struct ZoneClocks {
 /// The rules of time zones. Core has none: `HoldfastNode` makes this conform to `TimeZoneRules`.
 package enum TimeZones {}
 
-/// What is known of time zones.
+/// A source of time zone rules.
 package protocol TimeZoneRules {
     /// How many seconds the zone's clocks are ahead of UTC at a time in seconds since 1970; nil if there is no such
     /// zone.

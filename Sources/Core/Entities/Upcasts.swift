@@ -1,6 +1,6 @@
 public import HoldfastJSON
 
-/// How events that older code of a kind has decided are read today.
+/// Converts events of a kind's earlier versions to the current one.
 ///
 /// The journal is never rewritten. Whenever an old event is read (for a state, a feed or a read model, on whichever
 /// node), the changes since its version are applied to it, in the order of their versions:
@@ -13,7 +13,7 @@ public import HoldfastJSON
 ///     .drop("viewed", in: 3),
 /// ]
 /// ```
-/// They are pure functions: every replica must come to the same.
+/// They are pure functions: every replica must get the same result.
 public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
     /// By version; changes of one version keep their order.
     private let steps: [Upcast]
@@ -26,9 +26,9 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
 
     package var isEmpty: Bool { steps.isEmpty }
 
-    /// Converts an event of `version` to today's form: usually to one event, to several if it was split, to none if it
-    /// was dropped.
-    /// - Parameter newest: converts to the form of this version instead.
+    /// Converts an event of `version` to the current version: usually to one event, to several if it was split, to none
+    /// if it was dropped.
+    /// - Parameter newest: converts to this version instead.
     package func today(_ event: [UInt8], of version: UInt32, for newest: UInt32 = .max) throws(JSONError) -> [[UInt8]] {
         func isDue(_ step: Upcast) -> Bool { step.version > version && step.version <= newest }
         guard steps.contains(where: { isDue($0) && $0.mayConcern(event) }) else { return [event] }
@@ -62,8 +62,8 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
         var unused = Set(steps.indices)
         for (event, version) in events {
             var forms = [event]
-            for (place, step) in steps.enumerated() where step.version > version {
-                if forms.contains(where: step.concerns) { unused.remove(place) }
+            for (index, step) in steps.enumerated() where step.version > version {
+                if forms.contains(where: step.concerns) { unused.remove(index) }
                 forms = forms.flatMap { (try? step.read($0)) ?? [] }
             }
         }
@@ -76,9 +76,9 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
             return
                 "the kind “\(kind)” is of version \(version) and changes the event “\(step.name)” in version \(step.version): that must be 2 to \(version)"
         }
-        for (place, step) in steps.enumerated() {
+        for (index, step) in steps.enumerated() {
             guard case .rename(var name) = step.body else { continue }
-            for later in steps[(place + 1)...] where later.version == step.version && later.name == name {
+            for later in steps[(index + 1)...] where later.version == step.version && later.name == name {
                 guard case .rename(let next) = later.body else { continue }
                 name = next
             }
@@ -90,7 +90,7 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
     }
 }
 
-/// The form in which a shard's events are shown: that of a version of the kind's code.
+/// Upcasts a shard's events to the version of the kind's code that serves it.
 package struct EventForm: Sendable {
     private let upcasts: Upcasts
     package let version: UInt32
@@ -110,7 +110,7 @@ package struct EventForm: Sendable {
     package func stored(as names: Set<String>) -> Set<String> { upcasts.stored(as: names) }
 }
 
-/// One change of the form of an event. `in` is the first version that no longer writes the old form.
+/// One change of an event. `in` is the first version that no longer writes the old event.
 public struct Upcast: Sendable {
     let name: String
     let version: UInt32
@@ -184,7 +184,7 @@ public struct Upcast: Sendable {
 }
 
 extension Entity {
-    /// The events in today's form that a stored event stands for.
+    /// Decodes a stored event, upcast to the current version.
     /// - Parameter version: the version of the code that decided it.
     package static func read(_ event: [UInt8], of version: UInt32, by coder: JSONCoder<Event>) throws(JSONError)
         -> [Event]

@@ -1,5 +1,5 @@
-/// A value that writes and reads its own JSON, without the containers of `Codable`: for a small value a fifth of the
-/// work.
+/// A value that writes and reads its own JSON, without the containers of `Codable`, which is several times faster for a
+/// small value.
 ///
 /// Optional, for events, commands and states that are written all the time; `Codable` is enough for everything else.
 /// Both must agree: what `write` writes is what `encode(to:)` would, byte for byte, and `init(json:)` reads what
@@ -78,7 +78,7 @@ public struct JSONCoder<Value: Codable & Sendable>: Sendable {
         try write(value)
     }
 
-    /// The value of the whole of some bytes, as strict as `JSON.decode`.
+    /// Decodes all of the bytes, as strictly as `JSON.decode`.
     public func decode(_ bytes: [UInt8], isWhole: Bool = false) throws(JSONError) -> Value { try read(bytes, isWhole) }
 
     /// - Parameter type: `Value` itself.
@@ -96,7 +96,7 @@ public struct JSONCoder<Value: Codable & Sendable>: Sendable {
 extension JSON {
     /// What the value writes if it is `DirectJSON`, else what its `Codable` does; at most `depthMax` deep.
     package static func encode<Value: Encodable>(message: Value, as form: Form) throws(JSONError) -> [UInt8] {
-        // `Value` and `Direct` are the same type. A cast of the type costs a third of a cast of the value.
+        // `Value` and `Direct` are the same type. A cast of the type is cheaper than a cast of the value.
         func write<Direct: DirectJSON>(_: Direct.Type) throws(JSONError) -> [UInt8] {
             try encode(direct: unsafeBitCast(message, to: Direct.self), as: form)
         }

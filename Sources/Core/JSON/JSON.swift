@@ -15,9 +15,9 @@ public enum JSON {
     /// Encodes `value`, compact, members in the order in which its `encode(to:)` wrote them.
     ///
     /// A `Dictionary` is sorted by the bytes of its keys, a `Set` by the bytes of its encoded elements: their own order
-    /// differs from process to process. (Seen where a property or element has that type, or a type's whole value is
-    /// one; a `set.encode(to: encoder)` by hand stays unsorted.) `[UInt8]` is an array of numbers. Floating-point
-    /// numbers are the shortest text that reads back as the same number. A value that writes nothing is `{}`.
+    /// differs from process to process. A direct call of `set.encode(to: encoder)` stays unsorted. `[UInt8]` is an
+    /// array of numbers. Floating-point numbers are the shortest text that reads back as the same number. A value that
+    /// writes nothing is `{}`.
     /// Foundation's `Date`, `Data`, `Decimal` and `URL` are texts.
     /// - Throws: `.notANumber` for NaN and the infinities; `.tooDeep` beyond `depth`; `.duplicateKey` for a dictionary
     ///   of which two keys have one text; `.invalidValue` for what the value's own `encode(to:)` throws.
@@ -30,8 +30,8 @@ public enum JSON {
 
     /// Decodes one value from the whole of `bytes`. Members that `Value` does not ask for are checked and ignored.
     /// - Parameter isWhole: such members are refused instead, at any depth.
-    /// - Throws: `.malformed` and its kin for bytes that are not JSON; the others for JSON that is not a `Value`. The
-    ///   message names the place.
+    /// - Throws: `.malformed`, `.duplicateKey`, `.tooDeep` or `.tooLarge` for bytes that are not JSON; the others for
+    ///   JSON that is not a `Value`. The message names the path.
     public static func decode<Value: Decodable>(
         _: Value.Type = Value.self, from bytes: [UInt8], isWhole: Bool = false, depth: Int = documentDepthMax
     ) throws(JSONError) -> Value {
@@ -120,22 +120,22 @@ extension JSON {
         var isText = members.map { _ in true }
         while true {
             var bytes = [ASCII.openBrace]
-            var places: [Int] = []
+            var starts: [Int] = []
             for (offset, member) in members.enumerated() {
                 guard let text = member.value.string else {
                     throw JSONError(.typeMismatch, "expected a text", path: member.key)
                 }
                 if offset > 0 { bytes.append(ASCII.comma) }
                 bytes += JSONValue.string(member.key).serialized() + [ASCII.colon]
-                places.append(bytes.count)
+                starts.append(bytes.count)
                 bytes += isText[offset] ? JSONValue.string(text).serialized() : Array(text.utf8)
             }
             bytes.append(ASCII.closeBrace)
             do throws(JSONError) {
                 return try decode(bytes)
             } catch {
-                // The error names a place where the type does not want a string.
-                guard let place = error.offset, let wrong = places.firstIndex(of: place), isText[wrong],
+                // If the error points at a string, the type wants another value there.
+                guard let offset = error.offset, let wrong = starts.firstIndex(of: offset), isText[wrong],
                     let text = members[wrong].value.string,
                     (try? JSON.validate(Array(text.utf8))) != nil
                 else {

@@ -18,7 +18,7 @@ public struct JSONError: Error, Sendable, CustomStringConvertible {
         public static let typeMismatch = Code(description: "typeMismatch")
         /// A member, or an array's element, is missing.
         public static let missing = Code(description: "missing")
-        /// A number that its type cannot hold.
+        /// A number that does not fit its type.
         public static let outOfRange = Code(description: "outOfRange")
         /// NaN or an infinity, which JSON cannot express.
         public static let notANumber = Code(description: "notANumber")
@@ -47,10 +47,10 @@ public struct JSONError: Error, Sendable, CustomStringConvertible {
     }
 
     public var description: String {
-        let place = path.isEmpty ? "" : "`\(path)`: "
+        let prefix = path.isEmpty ? "" : "`\(path)`: "
         let position = offset.map { ", at byte \($0)" } ?? ""
         // Foundation's reasons end in a full stop.
-        return place + (offset != nil && reason.last == "." ? String(reason.dropLast()) : reason) + position
+        return prefix + (offset != nil && reason.last == "." ? String(reason.dropLast()) : reason) + position
     }
 }
 

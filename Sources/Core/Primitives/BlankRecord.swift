@@ -12,7 +12,7 @@ public struct BlankRecord: Hashable, Sendable {
     public var session: SessionRequest?
     /// Whether the command had an idempotency key.
     public var hasKey: Bool
-    /// Bytes of the answer, as sessions count them; the highest bit marks a refusal.
+    /// Bytes of the answer, as sessions count them; the highest bit is set for a refusal.
     public var answer: UInt32
     /// How many messages, timers and effects the record asked for.
     public var works: UInt16

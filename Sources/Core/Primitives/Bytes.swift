@@ -2,7 +2,7 @@
 ///
 /// `ByteReader` reads them back.
 public struct ByteWriter: Sendable {
-    /// Only the first `count` bytes are set. Storing into an array takes a third of the time of appending to it.
+    /// Only the first `count` bytes are set. Storing into an array is faster than appending to it.
     private var storage: [UInt8] = []
     public private(set) var count = 0
 
@@ -93,7 +93,7 @@ public struct ByteWriter: Sendable {
 }
 
 extension [UInt8] {
-    /// Bytes to write before they are read. The standard initializers look up metadata, which costs twice as much.
+    /// Bytes to write before they are read. The standard initializers look up metadata, which is slower.
     init(uninitializedCount count: Int) {
         self = []
         append(addingCapacity: count) { span in

@@ -148,7 +148,7 @@ extension EntryRecord {
         guard let format = bytes.first, format == Self.formatOne || format == Self.formatTwo else {
             throw MalformedBytes("entry format \(bytes.first.map(String.init) ?? "of no bytes") is not known")
         }
-        throw MalformedBytes("an entry of \(bytes.count) bytes is not what its format says")
+        throw MalformedBytes("an entry of \(bytes.count) bytes does not match its format")
     }
 
     /// False if the payload is not a record, or a field exceeds its limit.

@@ -7,12 +7,12 @@ public enum FormatVersion {
     /// Release 0.1. Its data is read and migrated; its nodes and clients are refused.
     public static let first: UInt32 = 1
     /// Wire version 2 and entry format 2: shards have an age, entities can send messages and set timers and effects, a
-    /// fingerprint is a hash of the payload's canonical JSON, and the shard assigns the places of sessions.
+    /// fingerprint is a hash of the payload's canonical JSON, and the shard assigns the epochs of sessions.
     public static let second: UInt32 = 2
     /// Wire version 3 and journal schema 7: work in rows, nonces of effects, flows, forms of kinds, zones, recoveries,
     /// operators' acts and traces.
     public static let third: UInt32 = 3
-    /// The oldest version that this program writes and speaks: that of the release before.
+    /// The oldest version that this program writes and sends: that of the release before.
     public static let oldest: UInt32 = second
     public static let newest: UInt32 = third
 

@@ -39,7 +39,7 @@ public struct Term: RawRepresentable, Hashable, Comparable, Codable, Sendable, C
     public var description: String { "\(rawValue)" }
 }
 
-/// The place of an entry in its group's log. The first entry has index 1; 0 is before the log.
+/// The position of an entry in its group's log. The first entry has index 1; 0 is before the log.
 public struct LogIndex: RawRepresentable, Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
     public var rawValue: UInt64
 

@@ -26,9 +26,8 @@ extension RequestID: CustomStringConvertible {
 public struct SessionRequest: Hashable, Sendable {
     /// 64 random bits that name the client.
     public var client: UInt64
-    /// The session's place in the order of the shard's sessions: 0, or the place that the shard named when it had
-    /// forgotten an earlier session. The shard remembers the highest forgotten place, so a forgotten session is never
-    /// mistaken for a new one.
+    /// The session's epoch: 0, or the one that the shard assigned after it had forgotten an earlier session. The shard
+    /// remembers the highest forgotten epoch, so a forgotten session is never mistaken for a new one.
     public var opened: Int64
     /// 1, 2, 3 … in the order in which the client made its requests.
     public var number: UInt64
@@ -49,7 +48,7 @@ public enum Attempt: UInt8, Hashable, Sendable {
     /// An earlier attempt may still be under way. So the decision is recorded even if it has no events: otherwise a
     /// late copy could take effect after this attempt was refused.
     case again = 1
-    /// The process that had it ended or fell silent, perhaps because of this very command. So it runs in a forked copy
-    /// first.
+    /// The process that received it crashed or fell silent, perhaps because of this very command. So it runs in a
+    /// forked copy first.
     case afterLoss = 2
 }

@@ -34,7 +34,7 @@ public struct StartHistory: Hashable, Sendable {
     public func lacks(start: UInt64, of process: UniqueID) -> Bool {
         guard start > 0 else { return false }
         guard start <= count else { return true }
-        guard let place = Int(exactly: count - start), place < processes.count else { return false }
-        return processes[place] != process
+        guard let offset = Int(exactly: count - start), offset < processes.count else { return false }
+        return processes[offset] != process
     }
 }

@@ -48,7 +48,8 @@ public struct Span: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var description: String { "\(Double(nanoseconds) / 1e6) ms" }
 }
 
-/// The wall clock's time in milliseconds since 1970-01-01T00:00:00Z. For display and records, not for decisions.
+/// The wall clock's time in milliseconds since 1970-01-01T00:00:00Z. Clocks differ between nodes, so safety never rests
+/// on it.
 public struct WallTime: Hashable, Comparable, Sendable {
     public var milliseconds: Int64
 
@@ -85,7 +86,7 @@ extension WallTime {
     /// A time with its zone in ISO 8601 or RFC 3339: `2026-03-01T12:00:00Z`, `…00.123Z`, `…00+01:00`; nil for anything
     /// else.
     ///
-    /// Fractions beyond milliseconds are cut off, as recorded times have none.
+    /// Fractions beyond milliseconds are truncated, as recorded times have none.
     package init?(iso8601 text: String) {
         guard let time = CalendarTime(text) else { return nil }
         let milliseconds = (time.fraction + [0, 0, 0]).prefix(3).reduce(0) { $0 * 10 + Int64($1) }
@@ -155,8 +156,8 @@ package struct CalendarTime: Hashable, Sendable, CustomStringConvertible {
         let (year, month, day) = Self.date(daysSince1970: days)
         var text: [UInt8] = []
         text.reserveCapacity(32)
-        func write(_ mark: Unicode.Scalar, _ number: Int64) {
-            text.append(UInt8(ascii: mark))
+        func write(_ separator: Unicode.Scalar, _ number: Int64) {
+            text.append(UInt8(ascii: separator))
             text.append(UInt8(truncatingIfNeeded: 0x30 + number / 10))
             text.append(UInt8(truncatingIfNeeded: 0x30 + number % 10))
         }

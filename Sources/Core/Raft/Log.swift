@@ -4,7 +4,7 @@ public import HoldfastPrimitives
 /// The newest part of a group's log, in memory: everything that is not yet durable and applied, and some earlier
 /// entries for peers that are a little behind. Entries before `base` are only in the journal.
 struct Log: Sendable {
-    /// A place in the log, with everything needed to append after it.
+    /// A position in the log, with everything needed to append after it.
     struct Position: Hashable, Sendable {
         var index: LogIndex
         var term: Term
@@ -79,7 +79,7 @@ struct Log: Sendable {
         return (isNewest ? newest : Array(entries[start..<end]), total)
     }
 
-    /// The newest place at or before `index` whose term is at most `term`; the base if the window has none.
+    /// The newest position at or before `index` whose term is at most `term`; the base if the window has none.
     ///
     /// Terms ascend along a log, so this is a binary search.
     func newest(atOrBefore index: LogIndex, termAtMost term: Term) -> Position {
@@ -191,7 +191,7 @@ struct Durability: Sendable {
     }
 }
 
-/// A place in a log. The log with the greater last place is more up to date (Raft §5.4.1).
+/// A position in a log. The log with the greater last position is more up to date (Raft §5.4.1).
 public struct LogPosition: Hashable, Comparable, Sendable {
     public var term: Term
     public var index: LogIndex
@@ -220,8 +220,8 @@ public struct RestoredLog: Hashable, Sendable {
     /// The oldest entry in the journal: 1 unless it was trimmed, `base.index + 1` after a snapshot replaced the log.
     public var firstAvailable: LogIndex
     /// The furthest log end of earlier replicas of this group that this node gave up. Other nodes may still count on
-    /// what they acknowledged. So until the new log reaches this place, the node does not campaign, and votes only for
-    /// logs that do.
+    /// what they acknowledged. So until the new log reaches this position, the node does not campaign, and votes only
+    /// for logs that do.
     public var promised: LogPosition?
 
     public init(

@@ -30,7 +30,7 @@ public enum Message: Hashable, Sendable {
 }
 
 public struct VoteRequest: Hashable, Sendable {
-    /// The term in which the candidate stands, or (PreVote) would stand.
+    /// The term in which the candidate campaigns, or (PreVote) would campaign.
     public var term: Term
     public var lastIndex: LogIndex
     public var lastTerm: Term
@@ -106,7 +106,7 @@ public struct AppendResponse: Hashable, Sendable {
 
 public struct Heartbeat: Hashable, Sendable {
     public var term: Term
-    /// Never beyond what this follower is known to hold.
+    /// Never beyond what this follower is known to have.
     public var commit: LogIndex
     public var round: UInt64
     /// Everything is replicated and committed on every member. Until the next message, both sides stop their timers and
@@ -143,7 +143,7 @@ public struct SnapshotOffer: Hashable, Sendable {
     }
 }
 
-/// A checkpoint's place in the log: it includes everything up to and with `index`.
+/// A checkpoint's position in the log: it includes everything up to and with `index`.
 public struct SnapshotPoint: Hashable, Sendable {
     public var index: LogIndex
     public var term: Term
@@ -159,7 +159,7 @@ public struct SnapshotPoint: Hashable, Sendable {
         self.configuration = configuration
     }
 
-    /// The place before the first entry of a group that begins with `configuration`.
+    /// The position before the first entry of a group that begins with `configuration`.
     public static func origin(_ configuration: Configuration) -> SnapshotPoint {
         SnapshotPoint(index: .zero, term: .zero, checksum: 0, configuration: configuration)
     }

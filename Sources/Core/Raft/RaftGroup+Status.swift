@@ -21,7 +21,7 @@ extension RaftGroup {
     public var windowBase: LogIndex { log.base.index }
     /// Payload bytes and overhead of the entries in memory.
     public var windowBytes: Int { log.bytes }
-    /// Take it when a batch with every output so far is submitted.
+    /// Read it when a batch with every output so far is submitted.
     public var persistenceMark: PersistenceMark { durability.mark(lastIndex: log.last.index) }
     /// To whom leadership is being handed over.
     public var transferTarget: NodeID? { transfer?.target }
@@ -131,7 +131,7 @@ public enum Role: Hashable, Sendable {
 public struct PeerProgress: Hashable, Sendable {
     public var node: NodeID
     public var isLearner: Bool
-    /// The peer holds the log durably up to here.
+    /// The peer has the log durably up to here.
     public var matching: LogIndex
     /// A message from the peer arrived in this or the last CheckQuorum period, and its process is not known to be gone.
     public var isActive: Bool

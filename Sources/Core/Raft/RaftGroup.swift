@@ -31,7 +31,7 @@ public struct RaftGroup: Sendable {
     var durability: Durability
     /// The value of `durability.sequence` when `term` was output.
     var termSequence: UInt64 = 0
-    /// The oldest entry that the journal holds.
+    /// The oldest entry that the journal has.
     public internal(set) var firstAvailable: LogIndex
     var configurations: ConfigurationHistory
     /// What an earlier replica on this node may have acknowledged.
@@ -56,7 +56,7 @@ public struct RaftGroup: Sendable {
     var random: RandomGenerator
     var electionDeadline: Instant = .distantFuture
     /// When the last message of the leader arrived.
-    var heardAt: Instant = .distantFuture
+    var leaderContactAt: Instant = .distantFuture
     var heartbeatDeadline: Instant = .distantFuture
     var quorumDeadline: Instant = .distantFuture
     /// A leader that was woken by a call without a time starts its timers in the next call that has one.
@@ -165,7 +165,8 @@ public struct RaftGroup: Sendable {
         }
     }
 
-    /// Sets the term, clears the vote, and becomes a follower. `leader` is nil until the new term's leader is heard.
+    /// Sets the term, clears the vote, and becomes a follower. `leader` is nil until a message of the new term's leader
+    /// arrives.
     ///
     /// A leader also steps down this way within its own term, by CheckQuorum or after its own removal.
     mutating func becomeFollower(
@@ -215,7 +216,7 @@ public struct RaftGroup: Sendable {
     /// Accepts `from` as the leader of `term`. False for a former leader, or after a fault.
     mutating func follow(_ from: NodeID, term leaderTerm: Term, now: Instant, into outputs: inout Outputs) -> Bool {
         if leaderTerm < term, isBroken(.followOlderTerm), role == .follower {
-            heardAt = now
+            leaderContactAt = now
             return true
         }
         guard leaderTerm >= term else { return false }
@@ -226,7 +227,7 @@ public struct RaftGroup: Sendable {
         }
         becomeFollower(term: leaderTerm, leader: from, now: now, into: &outputs)
         isQuiescent = false
-        heardAt = now
+        leaderContactAt = now
         armElection(now)
         if let slot = peers.slot(of: from) { peers[slot].isLost = false }
         return true
@@ -296,7 +297,7 @@ public struct RaftSettings: Hashable, Sendable {
     /// How often a leader sends a message even if there is nothing new.
     public var heartbeatInterval: Span = .milliseconds(100)
     /// A follower without a leader campaigns after a random time in [election, 2 × election). Voters keep a leader that
-    /// they heard within this time, and a leader without a quorum for this time steps down.
+    /// sent a message within this time, and a leader without a quorum for this time steps down.
     public var electionTimeout: Span = .milliseconds(600)
     /// If the leader's process is probably gone, a follower campaigns after a random time below this.
     public var hintedElectionDelay: Span = .milliseconds(40)

@@ -33,8 +33,7 @@ extension ShardMachine {
         if let first = proposals.queue.first, first.index == entry.index, first.term == entry.term {
             result = applyProposal()
         } else {
-            // Another leader's entry is at the index of this one's, so none of our proposals can be committed by us any
-            // more.
+            // Another leader's entry has replaced our first proposal, so we cannot commit any of them.
             if let first = proposals.queue.first, first.index <= entry.index { lostLeadership() }
             if let blank = BlankRecord(entry.payload) {
                 apply(blank, of: entry)
@@ -98,14 +97,14 @@ extension ShardMachine {
         var revision = record.firstRevision - 1
         let position = entities.position(of: record.entity)
         if let position, entities.slots[position].revision != revision {
-            guard !graveyard.hasBlanks else {
+            guard !tombstones.hasBlanks else {
                 let gap = gap(in: record.entity, at: revision)
                 (entities.slots[position].base, entities.slots[position].unapplied, entities.slots[position].revision) =
                     (gap.base, [], revision)
                 return try apply(record, of: entry, beforeEvents)
             }
             throw MalformedBytes(
-                "entry \(entry.index) begins at revision \(record.firstRevision) of an entity that stands at "
+                "entry \(entry.index) begins at revision \(record.firstRevision) of an entity that is at "
                     + "\(entities.slots[position].revision)")
         }
         if record.events != RecordedOutcome.noEvents {
@@ -129,7 +128,7 @@ extension ShardMachine {
         follow(details?.age, recordedAt)
     }
 
-    /// Other code may read states that this one could not.
+    /// A newer version ends the quarantines, as its code may compute other states.
     private mutating func follow(version newer: UInt32) {
         guard newer > version else { return }
         version = newer
@@ -142,21 +141,21 @@ extension ShardMachine {
     private mutating func follow(_ age: ShardAge?, _ recordedAt: WallTime) {
         clock.follow(age: age, now: recordedAt)
         guard let age else { return }
-        keys.grow(to: age)
-        if !graveyard.isEmpty { graveyard.forgetKeys(through: keys.forgottenThrough) }
+        keys.advance(to: age)
+        if !tombstones.isEmpty { tombstones.forgetKeys(through: keys.forgottenThrough) }
     }
 
     /// Adds a slot for an entity that is not in memory. Its earlier events stay in the journal until they are needed.
     private mutating func addSlot(of entity: [UInt8], at revision: UInt64) -> Int {
         let base: EntitySlot.Base =
-            revision == graveyard.origin(of: entity) && !deferred.contains(entity)
+            revision == tombstones.origin(of: entity) && !deferred.contains(entity)
             ? blank(at: revision) : .notLoaded(revision: revision)
         return entities.add(EntitySlot(id: entity, base: base))
     }
 
     /// Applies an erased entry: a request was answered, and some work numbers were used.
     private mutating func apply(_ blank: BlankRecord, of entry: Entry) {
-        graveyard.hasBlanks = true
+        tombstones.hasBlanks = true
         follow(blank.age, blank.recordedAt)
         follow(version: blank.version)
         work.skip(Int(blank.works))

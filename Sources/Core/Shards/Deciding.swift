@@ -16,7 +16,7 @@ public struct CommandRequest: Hashable, Sendable {
     public var attempt: Attempt
     /// The entity's expected revision; nil for any. Not part of the fingerprint.
     public var expectedRevision: UInt64?
-    /// Whether a lost process may have had it.
+    /// Whether it may have reached a process that was then lost.
     public var isDoubtful = false
     /// The caller, if known.
     public var caller: String?
@@ -132,7 +132,7 @@ extension ShardMachine {
         case .unchanged(let outcome, let actions):
             guard isRecordedWithoutEvents(command) || !actions.isEmpty || (trial == .fatal && command.request != nil)
             else {
-                return .answer(Answer(outcome: outcome, revision: revision), after: restsOn(position))
+                return .answer(Answer(outcome: outcome, revision: revision), after: commitBarrier(position))
             }
             record.reply = try RecordedOutcome.encoded(outcome)
             proposal.outcome = outcome
@@ -182,7 +182,7 @@ extension ShardMachine {
 
     /// The index through which the log must be committed before an answer from the slot's newest state may be sent.
     @inline(__always)
-    func restsOn(_ position: Int) -> LogIndex {
+    func commitBarrier(_ position: Int) -> LogIndex {
         if settings.broken.contains(.tellUncommitted) { return .zero }
         return entities.slots[position].proposals > 0 ? entities.slots[position].lastProposal : applied
     }
@@ -207,7 +207,7 @@ extension ShardMachine {
                 + "version that can read them will go on with it")
     }
 
-    /// The last decision is in the log.
+    /// Call it once the last decision's record is in the log.
     public mutating func proposed(_ record: StagedRecord, at index: LogIndex, term: Term) {
         precondition(
             index > applied && index > (proposals.queue.last?.index ?? .zero),

@@ -71,7 +71,7 @@ extension ShardMachine {
                 // A read creates no slot for an entity that does not exist.
                 guard hasAllEntities else { return .needs(load(of: entity)) }
                 return .answer(
-                    ReadAnswer(json: try answer(runtime.initial), revision: graveyard.origin(of: entity)),
+                    ReadAnswer(json: try answer(runtime.initial), revision: tombstones.origin(of: entity)),
                     after: applied)
             }
             switch entities.slots[position].availability(on: view) {
@@ -81,7 +81,7 @@ extension ShardMachine {
                 entities.settle(position)
                 return .answer(
                     ReadAnswer(json: try answer(value), revision: revision),
-                    after: view == .newest ? restsOn(position) : applied)
+                    after: view == .newest ? commitBarrier(position) : applied)
             }
         } catch {
             return .reject(error)
@@ -116,7 +116,7 @@ extension ShardMachine {
     public func loadsForListing(limit: Int, where isWanted: ([UInt8]) -> Bool) -> [LoadRequest] {
         var loads: [LoadRequest] = []
         for position in positionsAheadOfCheckpoint where loads.count < limit && isWanted(entities.slots[position].id) {
-            guard case .notLoaded = entities.slots[position].base, !isOnItsWayToJournal(position) else { continue }
+            guard case .notLoaded = entities.slots[position].base, !isAwaitingCheckpoint(position) else { continue }
             loads.append(load(of: entities.slots[position].id, isRebuild: false))
         }
         return loads

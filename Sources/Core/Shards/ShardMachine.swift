@@ -26,7 +26,7 @@ public struct ShardMachine: Sendable {
     /// The newest checkpoint that is in the journal.
     public internal(set) var writtenCheckpoint: LogIndex
 
-    /// Its term.
+    /// The term of the entry at `applied`.
     public internal(set) var appliedTerm: Term
     var appliedChecksum: UInt64
     var entities: EntityTable
@@ -57,9 +57,8 @@ public struct ShardMachine: Sendable {
     public internal(set) var quarantines: Set<String>
     /// The newest empty entry: every replica takes a checkpoint there, so that their states can be compared.
     public internal(set) var comparisonPoint = LogIndex.zero
-    /// What is kept about erased entities.
-    var graveyard: ErasureTable
-    /// For the shard's first erasures, until one of them is committed.
+    var tombstones: TombstoneTable
+    /// The key of the hashes in the shard's first erasures, until one of them is committed.
     var pepper: UniqueID?
     /// What the next checkpoint must erase from the journal.
     var scrubs: [Scrub] = []
@@ -109,7 +108,7 @@ public struct ShardMachine: Sendable {
         work = parsed.work
         version = meta.version
         quarantines = meta.quarantines
-        graveyard = meta.graveyard
+        tombstones = meta.tombstones
         clock = ShardClock(age: meta.age, now: meta.now)
         forms = meta.forms
         compareCode()
@@ -170,7 +169,7 @@ public struct ShardMachine: Sendable {
         for position in positions { entities.settle(position) }
     }
 
-    /// An entity that has had no events since this revision, at which it began.
+    /// The state of an entity that begins at this revision and has no events yet.
     func blank(at revision: UInt64) -> EntitySlot.Base {
         runtime.isAbsent ? .notLoaded(revision: revision) : .value(runtime.initial, revision: revision)
     }
@@ -193,13 +192,13 @@ public struct ShardMachine: Sendable {
     /// A slot for an entity that is not in memory, if it cannot exist anywhere; nil if the journal must be asked.
     mutating func newSlot(of entity: [UInt8]) -> Int? {
         guard hasAllEntities else { return nil }
-        return entities.add(firstSlot(of: entity, .value(runtime.initial, revision: graveyard.origin(of: entity))))
+        return entities.add(firstSlot(of: entity, .value(runtime.initial, revision: tombstones.origin(of: entity))))
     }
 
     /// A slot that knows whether the entity was erased; without new events, no checkpoint includes it.
     func firstSlot(of entity: [UInt8], _ base: EntitySlot.Base) -> EntitySlot {
         var slot = EntitySlot(id: entity, base: base)
-        let origin = graveyard.origin(of: entity)
+        let origin = tombstones.origin(of: entity)
         if origin > 0 { slot.erasedAt = origin }
         return slot
     }
@@ -210,7 +209,7 @@ public struct ShardMachine: Sendable {
         let isRebuild = isRebuild ?? rebuilding.contains(entity)
         return LoadRequest(
             entity: entity, wantsState: wantsState, key: nil, checkpoint: writtenCheckpoint, isRebuild: isRebuild,
-            origin: (isRebuild ? partlyRebuilt[entity]?.revision : nil) ?? graveyard.origin(of: entity))
+            origin: (isRebuild ? partlyRebuilt[entity]?.revision : nil) ?? tombstones.origin(of: entity))
     }
 }
 
@@ -287,7 +286,7 @@ struct ShardClock: Sendable {
         self.timeAnchor = wall >= slow ? (instant, time) : timeAnchor
     }
 
-    /// Takes over the clocks of an entry.
+    /// Advances to the clocks of an entry.
     mutating func follow(age: ShardAge?, now: WallTime) {
         if let age { self.age = max(self.age ?? .zero, age) }
         self.now = max(self.now, now)

@@ -141,11 +141,11 @@ extension EnumDeclSyntax {
             }
             for element in line.elements {
                 var values: [(String, Coded)] = []
-                for (place, parameter) in (element.parameterClause?.parameters ?? []).enumerated() {
+                for (position, parameter) in (element.parameterClause?.parameters ?? []).enumerated() {
                     guard parameter.defaultValue == nil else { return nil }
                     let label = parameter.firstName.flatMap { $0.name == "_" ? nil : $0.name }
                     values.append(
-                        (label.map { "\($0): " } ?? "", Coded(key: label ?? "_\(place)", type: parameter.type)))
+                        (label.map { "\($0): " } ?? "", Coded(key: label ?? "_\(position)", type: parameter.type)))
                 }
                 cases.append(CodedCase(name: element.name.name, values: values))
             }
@@ -186,8 +186,8 @@ extension StructDeclSyntax {
 extension VariableDeclSyntax {
     /// `var a, b: Int` has one type for both.
     fileprivate func sharedType(after binding: PatternBindingSyntax) -> TypeSyntax? {
-        guard binding.initializer == nil, let place = bindings.firstIndex(of: binding) else { return nil }
-        return bindings[place...].first { $0.typeAnnotation != nil }?.typeAnnotation?.type
+        guard binding.initializer == nil, let position = bindings.firstIndex(of: binding) else { return nil }
+        return bindings[position...].first { $0.typeAnnotation != nil }?.typeAnnotation?.type
     }
 }
 

@@ -37,10 +37,10 @@ struct Message {
     /// Nil for declarations that are neither a command nor a query.
     init?(_ declaration: DeclSyntax, of type: StructDeclSyntax) throws {
         let attributes = declaration.asProtocol((any WithAttributesSyntax).self)?.attributes
-        let marks = ["Command", "InternalCommand", "OwnCommand", "Query"].compactMap { attributes?.attribute($0) }
-        guard let attribute = marks.first else { return nil }
-        guard marks.count == 1 else {
-            throw CodeError("@\(attribute.name) and @\(marks[1].name) exclude each other: keep one")
+        let markers = ["Command", "InternalCommand", "OwnCommand", "Query"].compactMap { attributes?.attribute($0) }
+        guard let attribute = markers.first else { return nil }
+        guard markers.count == 1 else {
+            throw CodeError("@\(attribute.name) and @\(markers[1].name) exclude each other: keep one")
         }
         conformance = attribute.name
         let role = conformance == "Query" ? Role.query : .command
@@ -89,12 +89,12 @@ struct Message {
     }
 
     private static func result(of method: FunctionDeclSyntax, _ role: Role) throws -> TypeSyntax {
-        let words = method.modifiers.map(\.name.text)
-        guard !words.contains("mutating") else {
+        let modifiers = method.modifiers.map(\.name.text)
+        guard !modifiers.contains("mutating") else {
             throw CodeError(
                 "\(method.name.text) cannot change the entity: it returns events, and apply changes the state")
         }
-        guard !words.contains("static"), method.genericParameterClause == nil else {
+        guard !modifiers.contains("static"), method.genericParameterClause == nil else {
             throw CodeError("\(method.name.text) must be a method of one entity, without generic parameters")
         }
         guard method.signature.effectSpecifiers?.asyncSpecifier == nil else {

@@ -32,7 +32,7 @@ struct CodeError: DiagnosticMessage, Error {
 }
 
 extension MacroExpansionContext {
-    /// Shows an error at a place in the author's code.
+    /// Shows an error at a node of the author's code.
     func report(_ message: String, at node: some SyntaxProtocol) {
         diagnose(Diagnostic(node: Syntax(node), message: CodeError(message)))
     }

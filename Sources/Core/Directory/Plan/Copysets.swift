@@ -12,7 +12,7 @@ struct Copysets {
     private var free: [NodeID]
 
     /// As many sets as the zones allow, changed as little as possible; none if all nodes make one set.
-    static func form(_ nodes: [NodeID], from previous: [[NodeID]], _ zones: ZoneMap) -> [[NodeID]] {
+    static func divide(_ nodes: [NodeID], from previous: [[NodeID]], _ zones: ZoneMap) -> [[NodeID]] {
         let quota = zones.quota(for: replication, among: nodes)
         var count = nodes.count / replication
         while zones.limit(nodes, to: quota * count).count < replication * count { count -= 1 }
@@ -48,9 +48,9 @@ struct Copysets {
         }
         for (position, node) in free.enumerated() {
             for other in sets.indices where other != set && fits(node, other) {
-                guard let place = sets[other].firstIndex(where: { fits($0, set) }) else { continue }
-                sets[set].append(sets[other][place])
-                sets[other][place] = free.remove(at: position)
+                guard let offset = sets[other].firstIndex(where: { fits($0, set) }) else { continue }
+                sets[set].append(sets[other][offset])
+                sets[other][offset] = free.remove(at: position)
                 return true
             }
         }

@@ -39,12 +39,13 @@ extension Planner {
         guard !report.rates.isEmpty, shards.allSatisfy({ $0.reported.voters == $0.replicas }) else { return [] }
         let windows = report.rates.map { rates in LoadWindow(shards.map { rates[$0.group] ?? 0 }, plan, nodes.count) }
         let movable = shards.indices.compactMap { offset -> OwnedShard? in
-            let isFree = shards[offset].pinnedLeader == nil && shards[offset].replicas.allSatisfy { view($0).canTake }
+            let isFree =
+                shards[offset].pinnedLeader == nil && shards[offset].replicas.allSatisfy { view($0).acceptsReplicas }
             return isFree ? plan.owners[offset].map { (offset, $0) } : nil
         }
         let busiest = movable.filter { shard in windows.allSatisfy { $0.isBusy(shard.owner) } }
             .sorted { windows[0].shards[$0.offset] > windows[0].shards[$1.offset] }.prefix(Self.busyShardsMax)
-        func canHand(_ shard: OwnedShard, for other: OwnedShard) -> Bool {
+        func canHandOver(_ shard: OwnedShard, for other: OwnedShard) -> Bool {
             let kind = plan.kindOf[shard.offset]
             return plan.candidates[shard.offset].contains(other.owner)
                 && (kind == plan.kindOf[other.offset]
@@ -57,7 +58,7 @@ extension Planner {
                 let gain = windows.reduce(Double.infinity) { min($0, $1.gain(busy, quiet)) }
                 guard gain >= settings.loadGainMin else { continue }
                 // Shards of one kind can exchange all their replicas, but that copies data.
-                let isByOwners = canHand(busy, for: quiet) && canHand(quiet, for: busy)
+                let isByOwners = canHandOver(busy, for: quiet) && canHandOver(quiet, for: busy)
                 let rank = (isByOwners ? 1 : 0, gain)
                 guard isByOwners || plan.kindOf[busy.offset] == plan.kindOf[quiet.offset],
                     best.map({ rank > $0.rank }) ?? true

@@ -29,19 +29,19 @@ extension Planner {
                 continue
             }
             let shard = directory.shards[offset]
-            guard group.isSettled, isWrittenDown(group, shard), isAlive(group.leader) else { continue }
+            guard group.isSettled, isRecorded(group, shard), isAlive(group.leader) else { continue }
             if let candidate = candidate(group, shard) { candidates.append(candidate) }
         }
         // The group breaks ties, so that the result is deterministic.
         candidates.sort { ($0.urgency, $0.order.group) < ($1.urgency, $1.order.group) }
-        for candidate in candidates where budget.take(candidate.order) { steps.append(.order(candidate.order)) }
+        for candidate in candidates where budget.admit(candidate.order) { steps.append(.order(candidate.order)) }
     }
 
     /// Whether the directory has the members that the group's leader reports.
     ///
     /// The index alone is not enough: a leader that started from a checkpoint knows its members as of that entry, which
     /// may be later than the one that set them. Every later change has a greater index than both.
-    private func isWrittenDown(_ group: GroupReport, _ shard: ShardRecord) -> Bool {
+    private func isRecorded(_ group: GroupReport, _ shard: ShardRecord) -> Bool {
         group.configurationIndex == shard.reported.index
             || (group.configurationIndex < shard.reported.index && group.voters == shard.reported.voters
                 && group.learners == shard.reported.learners)
@@ -153,7 +153,7 @@ struct OrderBudget {
         copies = settings.copiesMax
         copiesPerNode = Array(repeating: settings.copiesPerNodeMax, count: planner.nodes.count)
         busy = Set(planner.report.pending.map(\.group))
-        for order in planner.report.pending { _ = take(order) }
+        for order in planner.report.pending { _ = admit(order) }
         for group in planner.report.groups.dropFirst() {
             // A dead node copies nothing, and one that has caught up is done.
             for node in group.learners where planner.isAlive(node) && !group.caughtUp.contains(node) {
@@ -166,7 +166,7 @@ struct OrderBudget {
     func isFree(_ group: GroupID) -> Bool { !busy.contains(group) }
 
     /// Whether `order` may be sent; if so, it is counted.
-    mutating func take(_ order: GroupOrder) -> Bool {
+    mutating func admit(_ order: GroupOrder) -> Bool {
         guard orders > 0 else { return false }
         switch order.action {
         case .addLearner(let node) where order.group != .directory:

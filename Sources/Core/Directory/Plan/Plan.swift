@@ -8,7 +8,7 @@ public import HoldfastPrimitives
 /// - Parameters:
 ///   - directory: the committed state.
 ///   - report: without a report of group 0, or without a live majority of its voters, nothing is planned: such a
-///     coordinator cannot commit anything, and is probably cut off itself.
+///     coordinator cannot commit anything, and is probably partitioned from the others.
 /// - Returns: proposals (at most one of each type except statuses), then orders, at most one for each group.
 /// - Complexity: linear in shards and reports when there is nothing to do; moves are limited by `placementsMax`. It
 ///   runs between two steps of the engine and must take far less than an election time-out.
@@ -43,8 +43,8 @@ struct Planner {
         self.settings = settings
         directoryGroup = first
         var nodes = directory.members.map { NodeView($0, nil, settings) }
-        for heard in report.nodes where nodes.indices.contains(heard.node.slot) {
-            nodes[heard.node.slot] = NodeView(directory.members[heard.node.slot], heard, settings)
+        for known in report.nodes where nodes.indices.contains(known.node.slot) {
+            nodes[known.node.slot] = NodeView(directory.members[known.node.slot], known, settings)
         }
         self.nodes = nodes
         zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZonesOfVoters))
@@ -78,23 +78,22 @@ struct NodeView {
     let isLost: Bool
     private let kinds: Set<String>?
 
-    init(_ member: Member, _ heard: NodeReport?, _ settings: PlanSettings) {
+    init(_ member: Member, _ report: NodeReport?, _ settings: PlanSettings) {
         id = member.id
         status = member.status
         // A node without any report is neither alive nor lost.
-        silence = heard?.silence ?? .zero
-        isAlive = heard.map { $0.silence < settings.aliveWithin } ?? false
-        isSteady = isAlive && (heard.map { $0.heardFor >= settings.steadyAfter } ?? false)
+        silence = report?.silence ?? .zero
+        isAlive = report.map { $0.silence < settings.aliveWithin } ?? false
+        isSteady = isAlive && (report.map { $0.heardFor >= settings.steadyAfter } ?? false)
         isLost = status.isActive && silence >= settings.replaceAfter
         isHost = status.isActive && !isLost
-        kinds = heard?.kinds
+        kinds = report?.kinds
     }
 
     /// Whether its program runs the kind, as far as known. A replica elsewhere could not serve.
     func runs(_ kind: String) -> Bool { kinds?.contains(kind) ?? true }
 
-    /// May get replicas.
-    var canTake: Bool { status == .up && isHost && isSteady }
+    var acceptsReplicas: Bool { status == .up && isHost && isSteady }
     /// May be a preferred leader.
     var canLead: Bool { status == .up && isHost }
 }
@@ -103,7 +102,7 @@ struct NodeView {
 public struct PlanSettings: Hashable, Sendable {
     /// A node with a message within this time is alive.
     public var aliveWithin: Span = .seconds(2)
-    /// A node silent for this long is marked `down`, and its shards get other preferred leaders.
+    /// A node silent for this long becomes `down`, and its shards get other preferred leaders.
     public var downAfter: Span = .seconds(10)
     /// A node silent for this long is replaced, if there is a spare one.
     public var replaceAfter: Span = .seconds(60)
@@ -115,7 +114,7 @@ public struct PlanSettings: Hashable, Sendable {
     package var zonePatience: Span = .seconds(600)
     /// The time over which the shards' load is measured.
     package var loadWindow: Span = .seconds(20)
-    /// The entries a second that a move for load must take off a node; above zero.
+    /// A move for load must relieve a node of this many entries a second; above zero.
     package var loadGainMin = 100.0
 
     /// Shards whose replicas one plan changes, and about as many whose leaders it changes. Limits the size of a
@@ -135,7 +134,7 @@ public struct PlanSettings: Hashable, Sendable {
     public init() {}
 }
 
-/// What the coordinator has heard recently. Kept in its memory only: a new coordinator starts empty.
+/// The reports that the coordinator has received recently. Kept in its memory only: a new coordinator starts empty.
 public struct ClusterReport: Hashable, Sendable {
     /// Sorted by node.
     public private(set) var nodes: [NodeReport]
@@ -147,7 +146,7 @@ public struct ClusterReport: Hashable, Sendable {
     /// Keep an order until its group's report shows a newer configuration or leader, or for
     /// `PlanSettings.orderPatience`, so that an order that cannot be carried out is not repeated in every round.
     public var pending: [GroupOrder]
-    /// What the coordinator's wall clock says.
+    /// The coordinator's wall clock.
     package var time = WallTime.zero
     /// From `LoadMeter`.
     package var rates: [[GroupID: Double]] = []
@@ -212,7 +211,7 @@ public struct GroupReport: Hashable, Codable, Sendable {
 }
 
 extension Planner {
-    /// Updates statuses from recent messages, and removes a leaving member that holds nothing.
+    /// Updates statuses from recent messages, and removes a leaving member without replicas.
     mutating func planStatuses() {
         for node in nodes {
             guard let status = nextStatus(of: node) else { continue }
@@ -250,7 +249,7 @@ extension Planner {
         guard count > 0 else { return }
 
         let kept = current.filter { view($0).isHost }.sorted { precedence($0) < precedence($1) }
-        let spares = nodes.filter { $0.canTake && !current.contains($0.id) }.map(\.id)
+        let spares = nodes.filter { $0.acceptsReplicas && !current.contains($0.id) }.map(\.id)
             .sorted { precedence($0) < precedence($1) }
         let spread = zones.limit(kept + spares, to: zones.quota(for: count, among: kept + spares))
         let chosen = (spread + keptLost).prefix(count).sorted()

@@ -92,14 +92,14 @@ struct ReplicaPlan {
         // To a new coordinator, a node that was replaced long ago is a host that has just become silent.
         let known = Set(directory.copysets.joined())
         let hosts = nodes.filter { $0.isHost && ($0.status == .up || counts.total($0.id) > 0 || known.contains($0.id)) }
-        let ready = hosts.filter { $0.canTake || counts.total($0.id) > 0 || known.contains($0.id) }.map(\.id)
+        let ready = hosts.filter { $0.acceptsReplicas || counts.total($0.id) > 0 || known.contains($0.id) }.map(\.id)
 
         (self.nodes, self.counts, self.isRepairOnly) = (nodes, counts, isRepairOnly)
         (shards, replicas, changesLeft) = (directory.shards, directory.shards.map(\.replicas), settings.placementsMax)
         zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZones))
         copysets =
             isRepairOnly || directory.formatFloor < FormatVersion.third
-            ? directory.copysets : Copysets.form(ready, from: directory.copysets, zones)
+            ? directory.copysets : Copysets.divide(ready, from: directory.copysets, zones)
         let hasCopysets = !copysets.isEmpty && !isRepairOnly && !settings.broken.contains(.ignoreCopysets)
         for (number, record) in directory.kinds.enumerated() {
             // A kind that no node runs stays where it is, as one may run it again.
@@ -137,8 +137,8 @@ struct ReplicaPlan {
     }
 
     /// The best nodes for a shard, or for one more shard: those that have it, then the emptiest. May be too few.
-    /// - Parameter shared: how many shards each two nodes share. Few break a tie, so that a lost node's replicas can go
-    ///   to all others.
+    /// - Parameter shared: how many shards each two nodes share. The fewest win a tie, so that a lost node's replicas
+    ///   can go to all others.
     private func choose(
         for offset: Int?, _ kind: Kind, among hosts: [NodeID], quota: Int, shared: [NodeID: [Int]] = [:]
     ) -> [NodeID] {
@@ -148,12 +148,12 @@ struct ReplicaPlan {
             let claim = !current.contains(node) ? 2 : offset.flatMap { pin($0, kind) } == node ? 0 : 1
             let hasData = offset.map { shards[$0].reported.contains(node) } ?? false
             let count = counts[node, kind.number]
-            // The total only decides who gets a new kind's last replicas. Before, it would always group the same nodes.
+            // The total only decides who gets a new kind's last replicas. Earlier, it would group the same nodes.
             let isEarly = !shared.isEmpty && (count.kind + 2) * kind.hosts.count <= kind.record.shards * kind.wanted
             let total = isEarly ? 0 : count.total
             return (claim, hasData ? 0 : 1, count.kind, total, partners.reduce(0) { $0 + $1[node.slot] }, node)
         }
-        var candidates = hosts.filter { nodes[$0.slot].canTake || current.contains($0) }
+        var candidates = hosts.filter { nodes[$0.slot].acceptsReplicas || current.contains($0) }
         var chosen: [NodeID] = []
         while chosen.count < kind.wanted, let best = candidates.min(by: { rank($0) < rank($1) }) {
             chosen.append(best)
@@ -202,12 +202,12 @@ struct ReplicaPlan {
 
     // MARK: - Repair
 
-    /// Places the shards that break a rule again, first those that lack a replica.
+    /// Finds new nodes for the shards that break a rule, first those that lack a replica.
     mutating func repair() {
         for isUrgent in isRepairOnly ? [true] : [true, false] {
             for kind in kinds {
                 for offset in kind.record.offsets where changesLeft > 0 {
-                    guard isUrgent ? !isComplete(offset, kind) : isComplete(offset, kind) && !isInPlace(offset, kind)
+                    guard isUrgent ? !isComplete(offset, kind) : isComplete(offset, kind) && !isWellPlaced(offset, kind)
                     else { continue }
                     let chosen = filledUp(home(offset, kind), offset, kind)
                     if !chosen.isEmpty { place(offset, of: kind, on: chosen) }
@@ -220,7 +220,7 @@ struct ReplicaPlan {
         replicas[offset].count == kind.wanted && replicas[offset].allSatisfy { kind.setOf[$0.slot] != nil }
     }
 
-    private func isInPlace(_ offset: Int, _ kind: Kind) -> Bool {
+    private func isWellPlaced(_ offset: Int, _ kind: Kind) -> Bool {
         let current = replicas[offset]
         return current.allSatisfy {
             kind.setOf[$0.slot] == kind.setOf[current[0].slot] && zones.count(current, beside: $0) <= kind.quota
@@ -296,7 +296,7 @@ struct ReplicaPlan {
     /// at the source yet, then one that the source does not own.
     private func cheapestMove(of kind: Kind, _ from: NodeID, _ to: NodeID) -> (offset: Int, price: Int)? {
         let staysInZone = zones[from] == zones[to]
-        guard nodes[to.slot].canTake, kind.setOf[to.slot] != nil, kind.setOf[to.slot] == kind.setOf[from.slot],
+        guard nodes[to.slot].acceptsReplicas, kind.setOf[to.slot] != nil, kind.setOf[to.slot] == kind.setOf[from.slot],
             counts[from, kind.number].kind > counts[to, kind.number].kind, staysInZone || !kind.fillsZones
         else { return nil }
         var best: (offset: Int, price: Int)?

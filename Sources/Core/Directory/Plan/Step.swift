@@ -63,7 +63,7 @@ extension GroupOrder {
     /// rules.
     /// - Parameters:
     ///   - report: what the leader would report of its group now.
-    ///   - isAlive: whether this leader has heard a node recently.
+    ///   - isAlive: whether this leader has had a recent message from a node.
     public func validity(at report: GroupReport, isAlive: (NodeID) -> Bool) -> Validity {
         guard report.group == group, report.leader == leader, report.term == term,
             report.configurationIndex == configurationIndex, report.isSettled

@@ -6,7 +6,7 @@ final class Document {
     @exclusivity(unchecked) private(set) var tokens: [Token]
     /// Set where nothing can be thrown; `JSON.decode` throws it at the end.
     @exclusivity(unchecked) var failure: JSONError?
-    /// The innermost value whose `init(from:)` has thrown, for errors that name no place.
+    /// The innermost value whose `init(from:)` has thrown, for errors without a path.
     @exclusivity(unchecked) private(set) var failedAt = 0
 
     /// - Throws: what `Scanner` finds wrong.
@@ -17,13 +17,13 @@ final class Document {
 
     /// Decodes the value at `index` with the type's own `init(from:)`, or by a shorter way for some types.
     func decode<Value: Decodable>(_: Value.Type, at index: Int) throws -> Value {
-        if hasOwnForm(Value.self) { return try decodeOwnForm(at: index) }
+        if hasBuiltInCoding(Value.self) { return try decodeBuiltIn(at: index) }
         return try decodeByCodable(at: index)
     }
 
     /// Not inlined, as its optionals cost a look-up of metadata on entry.
     @inline(never)
-    private func decodeOwnForm<Value: Decodable>(at index: Int) throws -> Value {
+    private func decodeBuiltIn<Value: Decodable>(at index: Int) throws -> Value {
         if ObjectIdentifier(Value.self) == byteArrayType, let value = try byteArray(at: index) as? Value {
             return value
         }
@@ -67,12 +67,12 @@ final class Document {
     @inline(__always)
     private func found(_ key: Int, in object: Int) -> Int {
         tokens[object].extra = tokens[key + 1].next
-        take(key)
+        markRead(key)
         return key + 1
     }
 
     /// Marks the value at `index`, or the member of the key there, as read.
-    func take(_ index: Int) { tokens[index].isRead = true }
+    func markRead(_ index: Int) { tokens[index].isRead = true }
 
     /// Whether the string token at `index` is `text`, code point by code point.
     ///
@@ -134,12 +134,12 @@ final class Document {
 let byteArrayType = ObjectIdentifier([UInt8].self)
 
 /// Whether this module codes the type itself: bytes, and values with a text form.
-func hasOwnForm(_ type: any Any.Type) -> Bool {
+func hasBuiltInCoding(_ type: any Any.Type) -> Bool {
     ObjectIdentifier(type) == byteArrayType || textValueTypes.contains(ObjectIdentifier(type))
 }
 
 extension [UInt8] {
-    /// Whether `text` stands at `start`. Compares four bytes at a time.
+    /// Whether `text` occurs at `start`. Compares four bytes at a time.
     @inline(__always)
     func has(_ text: UnsafeRawBufferPointer, at start: Int) -> Bool {
         guard start >= 0, text.count <= count &- start else { return false }
@@ -181,7 +181,7 @@ extension Document {
     /// Exact: digit by digit, never through a `Double`. `10.0` and `1e1` are ten (JSON Schema §6.3).
     func integer<Value: FixedWidthInteger>(_: Value.Type, at index: Int) throws -> Value {
         let token = tokens[index]
-        guard token.kind == .integer else { return try written(Value.self, token, at: index) }
+        guard token.kind == .integer else { return try integerFromFraction(Value.self, token, at: index) }
         if token.length <= 18 {
             var position = Int(token.offset)
             let end = position &+ Int(token.length)
@@ -200,7 +200,9 @@ extension Document {
     }
 
     /// An integer that is written with a fraction or an exponent.
-    private func written<Value: FixedWidthInteger>(_: Value.Type, _ token: Token, at index: Int) throws -> Value {
+    private func integerFromFraction<Value: FixedWidthInteger>(_: Value.Type, _ token: Token, at index: Int) throws
+        -> Value
+    {
         guard token.kind == .fraction else { throw mismatch(Value.self, "an integer", at: index) }
         guard let number = Decimal(bytes[token.range]) else { throw outOfRange(Value.self, at: index) }
         guard number.isWhole else { throw mismatch(Value.self, "an integer", at: index) }

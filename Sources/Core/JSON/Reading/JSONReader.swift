@@ -32,7 +32,7 @@ public struct JSONReader {
         try requireObject()
         let key = index + 1
         guard document.hasOneMember(index) else { throw document.notOneCase(at: index) }
-        document.take(key)
+        document.markRead(key)
         return (document.text(at: key), JSONReader(document, key + 1))
     }
 
@@ -45,7 +45,7 @@ public struct JSONReader {
 
     /// The value's JSON text.
     package func text() -> JSONText {
-        document.take(index)
+        document.markRead(index)
         let span = document.span(of: index)
         return JSONText(
             checked: document.bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[span])) })
@@ -53,7 +53,7 @@ public struct JSONReader {
 
     /// The value, of any type.
     func any() throws -> JSONValue {
-        document.take(index)
+        document.markRead(index)
         return try document.value(at: index)
     }
 

@@ -19,10 +19,10 @@ struct Decimal {
             isNegative = true
             rest.removeFirst()
         }
-        if let mark = rest.firstIndex(where: { $0 == ASCII.lowerE || $0 == ASCII.upperE }) {
-            guard let written = Self.exponent(rest[(mark + 1)...]) else { return nil }
+        if let letter = rest.firstIndex(where: { $0 == ASCII.lowerE || $0 == ASCII.upperE }) {
+            guard let written = Self.exponent(rest[(letter + 1)...]) else { return nil }
             exponent = written
-            rest = rest[..<mark]
+            rest = rest[..<letter]
         }
         for byte in rest where byte != ASCII.dot { digits.append(byte &- ASCII.zero) }
         if let dot = rest.firstIndex(of: ASCII.dot) { exponent -= rest.endIndex - dot - 1 }

@@ -1,11 +1,11 @@
-/// A value that is JSON already: written as it stands, and read without looking into it.
+/// A value that is JSON already: written unchanged, and read without parsing it.
 ///
 /// For what is passed on undecoded: an entity's state in an answer, the events of an entry.
 /// ```swift
 /// struct Answer: Codable { var state: JSONText; var revision: UInt64 }
 /// let events = try JSON.decode([JSONText].self, from: entry.events)
 /// ```
-/// - Note: other decoders and encoders than this module's cannot carry it.
+/// - Note: only this module's decoder and encoder support it.
 public struct JSONText: Hashable, Sendable, Codable, CustomStringConvertible {
     public let bytes: [UInt8]
 
@@ -24,7 +24,7 @@ public struct JSONText: Hashable, Sendable, Codable, CustomStringConvertible {
                 DecodingError.Context(
                     codingPath: decoder.codingPath, debugDescription: "only Holdfast's JSON decoder reads a JSONText"))
         }
-        decoder.document.take(decoder.index)
+        decoder.document.markRead(decoder.index)
         bytes = Array(decoder.document.bytes[decoder.document.span(of: decoder.index)])
     }
 

@@ -1,6 +1,6 @@
 /// Any JSON value.
 ///
-/// For what has no type of its own: what a command line prints, what a person typed.
+/// For data without a Swift type, such as a command line's input and output.
 /// ```swift
 /// let value: JSONValue = ["shard": "counter/7", "members": [1, 2, 3]]
 /// let balance = try JSONValue.parse(state)["balance"]?.integer
@@ -32,12 +32,12 @@ public enum JSONValue: Hashable, Sendable {
         if case .bool(let value) = self { value } else { nil }
     }
 
-    /// The number, if it is an integer of 64 bits with sign.
+    /// The number, if it is a signed 64-bit integer.
     public var integer: Int64? {
         if case .integer(let value) = self { value } else { nil }
     }
 
-    /// The number, if it is an integer of 64 bits without sign.
+    /// The number, if it is an unsigned 64-bit integer.
     public var unsigned: UInt64? {
         switch self {
         case .integer(let value): UInt64(exactly: value)
@@ -191,7 +191,7 @@ extension JSONObject: Codable {
 extension JSONValue: Codable {
     public init(from decoder: any Decoder) throws {
         if let decoder = decoder as? ValueDecoder {
-            decoder.document.take(decoder.index)
+            decoder.document.markRead(decoder.index)
             self = try decoder.document.value(at: decoder.index)
         } else {
             try self.init(fromOther: decoder)
@@ -293,7 +293,7 @@ extension JSONValue: CustomStringConvertible {
 }
 
 extension JSONOutput {
-    /// Appends `value`; with `indent`, the level at which it stands, over several lines.
+    /// Appends `value`; with `indent`, its nesting level, over several lines.
     func append(_ value: JSONValue, indent: Int?) {
         switch value {
         case .null: appendNull()

@@ -1,7 +1,7 @@
 /// The text of one value while it is written: all containers of an encoding append to this buffer.
 ///
-/// `Codable` allows a type to hold several nested containers and to write to them in turn. Only the innermost open one
-/// is at the end of the buffer; for the others see `JSONOutput+Detachment`.
+/// `Codable` allows a type to keep several nested containers and to write to them in turn. Only the innermost open one
+/// is at the end of the buffer; for the others see `Detachment`.
 final class JSONOutput {
     /// An open value: an array, an object, or one whose type has not written anything yet.
     struct Frame {
@@ -24,8 +24,8 @@ final class JSONOutput {
         var type: (any Any.Type)?
     }
 
-    // Unchecked for speed: an output belongs to one call of `JSON.encode`, and no method calls out while it holds one
-    // of these.
+    // Unchecked for speed: an output belongs to one call of `JSON.encode`, and no method calls out while it accesses
+    // one of these.
     @exclusivity(unchecked) var bytes: [UInt8]
     @exclusivity(unchecked) var frames: [Frame] = []
     /// The innermost open frame; -1 before the first.
@@ -114,12 +114,12 @@ final class JSONOutput {
         top = Int(frames[index].parent)
     }
 
-    /// Makes `place` the current frame.
+    /// Makes `position` the current frame.
     @inline(__always)
-    func enter(_ place: Position) {
-        let index = Int(place.frame)
+    func enter(_ position: Position) {
+        let index = Int(position.frame)
         precondition(
-            index < frames.count && frames[index].serial == place.serial,
+            index < frames.count && frames[index].serial == position.serial,
             "a container is used after the encode(to:) that asked for it has returned")
         if top != index { reach(index) }
     }
@@ -129,9 +129,9 @@ final class JSONOutput {
         while top != index { closeTop() }
     }
 
-    /// A container for the value of `place`, which may have one already: a superclass and its subclass share theirs.
-    func begin(_ kind: Frame.Kind, at place: Position) {
-        enter(place)
+    /// A container for the value of `position`, which may have one already: a superclass and its subclass share theirs.
+    func begin(_ kind: Frame.Kind, at position: Position) {
+        enter(position)
         if frames[top].sortedFrom >= 0 { sortMembers() }
         if frames[top].kind == .undecided { return open(kind) }
         precondition(
@@ -139,25 +139,25 @@ final class JSONOutput {
             "one encode(to:) asked for a container of \(kind) after one of \(frames[top].kind)")
     }
 
-    /// Before a scalar that is the whole value of `place`.
-    func beginScalar(at place: Position) {
-        enter(place)
-        precondition(frames[top].kind == .undecided, "one encode(to:) writes a second value into one place")
+    /// Before a scalar that is the whole value of `position`.
+    func beginScalar(at position: Position) {
+        enter(position)
+        precondition(frames[top].kind == .undecided, "one encode(to:) writes a second value into one container")
         frames[top].kind = .scalar
     }
 
     /// Before a member's value: comma, key, colon.
     @inline(__always)
-    func beginMember(_ key: String, at place: Position, isSorted: Bool) {
-        beginElement(at: place, isSorted: isSorted)
+    func beginMember(_ key: String, at position: Position, isSorted: Bool) {
+        beginElement(at: position, isSorted: isSorted)
         append(key)
         bytes.append(ASCII.colon)
     }
 
     /// Before an element.
     @inline(__always)
-    func beginElement(at place: Position, isSorted: Bool) {
-        enter(place)
+    func beginElement(at position: Position, isSorted: Bool) {
+        enter(position)
         separate()
         if isSorted { memberStarts.append(bytes.count) }
     }
@@ -195,7 +195,7 @@ final class JSONOutput {
 
     /// Encodes `value` at the end of the buffer with the type's own `encode(to:)`, or by a shorter way for some types.
     func encode<Value: Encodable>(_ value: Value) throws {
-        if hasOwnForm(Value.self) || Value.self == JSONText.self, try appendOwnForm(of: value) { return }
+        if hasBuiltInCoding(Value.self) || Value.self == JSONText.self, try appendBuiltIn(of: value) { return }
         if let failure { throw failure }
         guard calls < Self.callsMax else { throw tooDeep() }
         calls += 1
@@ -204,8 +204,8 @@ final class JSONOutput {
         let before = frames.count
         let outerDetachment = detachment
         detachment = nil
-        let place = push(.undecided, type: Value.self)
-        let encoder = ValueEncoder(output: self, place: place)
+        let position = push(.undecided, type: Value.self)
+        let encoder = ValueEncoder(output: self, position: position)
         let start = try excerpt?.encode(value, to: encoder, at: bytes.count)
         if start == nil { try value.encode(to: encoder) }
         if detachment != nil { reattach() }
@@ -218,7 +218,7 @@ final class JSONOutput {
 
     /// - Returns: false if the value's `Codable` has to write it.
     @inline(never)
-    private func appendOwnForm<Value>(of value: Value) throws -> Bool {
+    private func appendBuiltIn<Value>(of value: Value) throws -> Bool {
         if ObjectIdentifier(Value.self) == byteArrayType, let value = value as? [UInt8] {
             append(value)
         } else if Value.self == JSONText.self, let value = value as? JSONText {
@@ -270,8 +270,8 @@ extension JSONOutput {
 
     func pathText() -> String { PathKey.text(path()) }
 
-    /// The steps from the root to the frame of `place`.
-    func path(of place: Position) -> [PathKey] { path(to: frames[Int(place.frame)].start) }
+    /// The steps from the root to the frame of `position`.
+    func path(of position: Position) -> [PathKey] { path(to: frames[Int(position.frame)].start) }
 
     /// The steps from the root to what starts at `end`.
     func path(to end: Int) -> [PathKey] {

@@ -5,7 +5,7 @@ extension JSONOutput {
         frames[top].sortedFrom = -1
         let stride = frames[top].kind == .array && frames[top].type is any PairEncoded.Type ? 2 : 1
         let starts = memberStarts[base...]
-        var members: [Member] = []
+        var members: [SortedMember] = []
         members.reserveCapacity(starts.count / stride)
         for index in Swift.stride(from: starts.startIndex, to: starts.endIndex, by: stride) {
             // All but the last end before a comma.
@@ -38,7 +38,7 @@ extension JSONOutput {
         }
     }
 
-    private struct Member {
+    private struct SortedMember {
         /// The key's first eight bytes as a number, which mostly decides the order.
         var prefix: UInt64
         var key: Range<Int>
@@ -46,7 +46,7 @@ extension JSONOutput {
     }
 
     /// A string is sorted by its text without the quotes, as the quote is above the space in a longer one.
-    private func member(_ whole: Range<Int>) -> Member {
+    private func member(_ whole: Range<Int>) -> SortedMember {
         var key = whole
         if bytes[whole.lowerBound] == ASCII.quote {
             var end = whole.lowerBound + 1
@@ -57,7 +57,7 @@ extension JSONOutput {
         for position in key.lowerBound..<key.lowerBound + 8 {
             prefix = prefix << 8 | (position < key.upperBound ? UInt64(bytes[position]) : 0)
         }
-        return Member(prefix: prefix, key: key, whole: whole)
+        return SortedMember(prefix: prefix, key: key, whole: whole)
     }
 
     /// Sorts what the innermost frame gets from here on.
@@ -91,7 +91,8 @@ private final class KeyTypeProbe: Encoder {
         found = ObjectIdentifier(Key.self)
         // Not through `ValueEncoder.container`, which needs the constant that is computed here.
         let output = JSONOutput(reserving: 0)
-        return KeyedEncodingContainer(ObjectWriter<Key>(output: output, place: output.push(.object), isSorted: false))
+        return KeyedEncodingContainer(
+            ObjectWriter<Key>(output: output, position: output.push(.object), isSorted: false))
     }
 
     func unkeyedContainer() -> any UnkeyedEncodingContainer { other.unkeyedContainer() }
@@ -99,7 +100,7 @@ private final class KeyTypeProbe: Encoder {
 
     private var other: ValueEncoder {
         let output = JSONOutput(reserving: 0)
-        return ValueEncoder(output: output, place: output.push(.undecided))
+        return ValueEncoder(output: output, position: output.push(.undecided))
     }
 }
 
@@ -133,7 +134,7 @@ extension JSONOutput {
             return
         }
         let isUndecided = frames[index].kind == .undecided
-        precondition(frames[index].kind != .scalar, "one encode(to:) writes a second value into one place")
+        precondition(frames[index].kind != .scalar, "one encode(to:) writes a second value into one container")
         detachment = Detachment(frame: Int32(index), start: bytes.count, top: top, wasUndecided: isUndecided)
         // Replaces the comma between the old members and the new ones.
         if !isUndecided { bytes.append(ASCII.comma) }
@@ -141,7 +142,7 @@ extension JSONOutput {
         top = index
     }
 
-    /// Moves the detached text to its place.
+    /// Moves the detached text into its frame.
     func reattach() {
         guard let detached = detachment else { return }
         let index = Int(detached.frame)

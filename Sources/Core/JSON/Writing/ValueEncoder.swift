@@ -1,23 +1,23 @@
 /// An encoder of one value into an output. Two words, so that it needs no allocation.
 struct ValueEncoder: Encoder {
     let output: JSONOutput
-    let place: JSONOutput.Position
+    let position: JSONOutput.Position
 
-    var codingPath: [any CodingKey] { output.path(of: place) }
+    var codingPath: [any CodingKey] { output.path(of: position) }
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
     func container<Key: CodingKey>(keyedBy _: Key.Type) -> KeyedEncodingContainer<Key> {
-        output.begin(.object, at: place)
+        output.begin(.object, at: position)
         let isSorted = ObjectIdentifier(Key.self) == dictionaryKeyType
         if isSorted { output.beginSorting() }
-        return KeyedEncodingContainer(ObjectWriter<Key>(output: output, place: place, isSorted: isSorted))
+        return KeyedEncodingContainer(ObjectWriter<Key>(output: output, position: position, isSorted: isSorted))
     }
 
     func unkeyedContainer() -> any UnkeyedEncodingContainer {
-        output.begin(.array, at: place)
-        let isSorted = output.frames[Int(place.frame)].type is any Unordered.Type
+        output.begin(.array, at: position)
+        let isSorted = output.frames[Int(position.frame)].type is any Unordered.Type
         if isSorted { output.beginSorting() }
-        return ArrayWriter(output: output, place: place, isSorted: isSorted)
+        return ArrayWriter(output: output, position: position, isSorted: isSorted)
     }
 
     func singleValueContainer() -> any SingleValueEncodingContainer { self }
@@ -25,17 +25,17 @@ struct ValueEncoder: Encoder {
 
 extension ValueEncoder: SingleValueEncodingContainer {
     func encodeNil() {
-        output.beginScalar(at: place)
+        output.beginScalar(at: position)
         output.appendNull()
     }
 
     func encode(_ value: Bool) {
-        output.beginScalar(at: place)
+        output.beginScalar(at: position)
         output.append(value)
     }
 
     func encode(_ value: String) {
-        output.beginScalar(at: place)
+        output.beginScalar(at: position)
         output.append(value)
     }
 
@@ -43,7 +43,7 @@ extension ValueEncoder: SingleValueEncodingContainer {
     func encode(_ value: Float) throws { try attempt { try output.append(value) } }
 
     private func integer(_ value: some FixedWidthInteger) {
-        output.beginScalar(at: place)
+        output.beginScalar(at: position)
         output.append(value)
     }
 
@@ -57,7 +57,7 @@ extension ValueEncoder: SingleValueEncodingContainer {
 
     /// Writes the value, or nothing if it fails: the type may then try another.
     private func attempt(_ write: () throws -> Void) throws {
-        output.beginScalar(at: place)
+        output.beginScalar(at: position)
         let savepoint = output.savepoint
         do {
             try write()
@@ -72,16 +72,16 @@ extension ValueEncoder: SingleValueEncodingContainer {
 /// Writes an object's members.
 struct ObjectWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
     let output: JSONOutput
-    let place: JSONOutput.Position
+    let position: JSONOutput.Position
     let isSorted: Bool
 
-    var codingPath: [any CodingKey] { output.path(of: place) }
+    var codingPath: [any CodingKey] { output.path(of: position) }
 
-    private func begin(_ key: Key) { output.beginMember(key.stringValue, at: place, isSorted: isSorted) }
+    private func begin(_ key: Key) { output.beginMember(key.stringValue, at: position, isSorted: isSorted) }
 
     /// Writes a member, or nothing if its value fails.
     private func attempt(_ key: Key, _ write: () throws -> Void) throws {
-        output.enter(place)
+        output.enter(position)
         let savepoint = output.savepoint
         do {
             begin(key)
@@ -128,42 +128,42 @@ struct ObjectWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
     ) -> KeyedEncodingContainer<Nested> {
         begin(key)
         return KeyedEncodingContainer(
-            ObjectWriter<Nested>(output: output, place: output.push(.object), isSorted: false))
+            ObjectWriter<Nested>(output: output, position: output.push(.object), isSorted: false))
     }
 
     func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
         begin(key)
-        return ArrayWriter(output: output, place: output.push(.array), isSorted: false)
+        return ArrayWriter(output: output, position: output.push(.array), isSorted: false)
     }
 
     func superEncoder() -> any Encoder {
-        output.beginMember(PathKey.superclass.stringValue, at: place, isSorted: isSorted)
-        return ValueEncoder(output: output, place: output.push(.undecided))
+        output.beginMember(PathKey.superclass.stringValue, at: position, isSorted: isSorted)
+        return ValueEncoder(output: output, position: output.push(.undecided))
     }
 
     func superEncoder(forKey key: Key) -> any Encoder {
         begin(key)
-        return ValueEncoder(output: output, place: output.push(.undecided))
+        return ValueEncoder(output: output, position: output.push(.undecided))
     }
 }
 
 /// Writes an array's elements one after another.
 struct ArrayWriter: UnkeyedEncodingContainer {
     let output: JSONOutput
-    let place: JSONOutput.Position
+    let position: JSONOutput.Position
     let isSorted: Bool
     private(set) var count = 0
 
-    var codingPath: [any CodingKey] { output.path(of: place) }
+    var codingPath: [any CodingKey] { output.path(of: position) }
 
     private mutating func begin() {
-        output.beginElement(at: place, isSorted: isSorted)
+        output.beginElement(at: position, isSorted: isSorted)
         count += 1
     }
 
     /// Writes an element, or nothing if it fails.
     private mutating func attempt(_ write: () throws -> Void) throws {
-        output.enter(place)
+        output.enter(position)
         let savepoint = output.savepoint
         let before = count
         do {
@@ -218,16 +218,16 @@ struct ArrayWriter: UnkeyedEncodingContainer {
     mutating func nestedContainer<Nested: CodingKey>(keyedBy _: Nested.Type) -> KeyedEncodingContainer<Nested> {
         begin()
         return KeyedEncodingContainer(
-            ObjectWriter<Nested>(output: output, place: output.push(.object), isSorted: false))
+            ObjectWriter<Nested>(output: output, position: output.push(.object), isSorted: false))
     }
 
     mutating func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer {
         begin()
-        return ArrayWriter(output: output, place: output.push(.array), isSorted: false)
+        return ArrayWriter(output: output, position: output.push(.array), isSorted: false)
     }
 
     mutating func superEncoder() -> any Encoder {
         begin()
-        return ValueEncoder(output: output, place: output.push(.undecided))
+        return ValueEncoder(output: output, position: output.push(.undecided))
     }
 }

@@ -22,7 +22,7 @@ extension RaftGroup {
         random.span(in: settings.hintedElectionDelay * least..<settings.hintedElectionDelay * most)
     }
 
-    /// Asks whether an election would be won; changes no term until a majority says so.
+    /// Asks whether an election would be won; changes no term until a majority agrees.
     mutating func campaign(now: Instant, into outputs: inout Outputs) {
         armElection(now)
         guard mayCampaign else { return askLeader(into: &outputs) }
@@ -43,7 +43,7 @@ extension RaftGroup {
         countBallots(now: now, into: &outputs)
     }
 
-    /// A learner cannot stand, but its request wakes an idle leader whose messages it may have missed.
+    /// A learner cannot campaign, but its request wakes an idle leader whose messages it may have missed.
     private func askLeader(into outputs: inout Outputs) {
         guard let leader, let slot = peers.slot(of: leader) else { return }
         let request = VoteRequest(
@@ -64,8 +64,8 @@ extension RaftGroup {
         for slot in peers.indices where !peers[slot].isLearner { requestVote(slot, into: &outputs) }
     }
 
-    /// A real request waits for the disk: if this node forgot that it stood, it could stand again in the same term with
-    /// a shorter log and win by the votes that the longer one got.
+    /// A real request waits for the disk: if this node forgot its campaign, it could campaign again in the same term
+    /// with a shorter log and win by the votes that the longer one got.
     func requestVote(_ slot: Int, into outputs: inout Outputs) {
         let isPreVote = role == .preCandidate
         let request = VoteRequest(
@@ -83,7 +83,7 @@ extension RaftGroup {
         for slot in peers.indices { peers[slot].ballot = .open }
     }
 
-    /// Goes on if the election is won, gives way if it cannot be won any more.
+    /// Continues if the election is won, and gives up if it cannot be won any more.
     mutating func countBallots(now: Instant, into outputs: inout Outputs) {
         guard role == .candidate || role == .preCandidate else { return }
         // Its own vote counts when it is durable; a PreVote binds nobody.
@@ -146,8 +146,8 @@ extension RaftGroup {
 
     // MARK: Voting
 
-    /// A node votes whatever its own configuration says of it or of the candidate: its configuration may be out of date
-    /// (thesis §4.2.3).
+    /// A node votes whether or not its own configuration lists it or the candidate: its configuration may be out of
+    /// date (thesis §4.2.3).
     mutating func receive(_ request: VoteRequest, from: NodeID, now: Instant, into outputs: inout Outputs) {
         // Only members wake the group, not a removed replica.
         if peers.slot(of: from) != nil { wake(now) }
@@ -222,7 +222,7 @@ extension RaftGroup {
     private func isSticky(to candidate: NodeID, now: Instant) -> Bool {
         if role == .leader { return true }
         guard role == .follower, let leader, leader != candidate else { return false }
-        return isQuiescent || now - heardAt < settings.electionTimeout
+        return isQuiescent || now - leaderContactAt < settings.electionTimeout
     }
 
     mutating func receive(_ response: VoteResponse, from: NodeID, now: Instant, into outputs: inout Outputs) {
@@ -242,7 +242,7 @@ extension RaftGroup {
         // older term.
         guard response.term == expected || (response.isPreVote && !response.isGranted) else { return }
         peers[slot].isLost = false
-        // A vote, once given, stands; an older refusal may come after it.
+        // A vote is final; an older refusal may come after it.
         if response.isGranted || peers[slot].ballot != .granted {
             peers[slot].ballot = response.isGranted ? .granted : .rejected
         }

@@ -21,7 +21,7 @@ extension RaftGroup {
         if now >= heartbeatDeadline { heartbeat(now: now, into: &outputs) }
     }
 
-    /// The loop was paused, so all timers restart: nobody campaigns at once, and a leader has a whole period to hear
+    /// The loop was paused, so all timers restart: nobody campaigns at once, and a leader has a whole period to reach
     /// its quorum.
     public mutating func resumed(now: Instant) {
         guard !isQuiescent else { return }
@@ -135,7 +135,7 @@ extension RaftGroup {
         if role == .leader {
             armLeader(now)
         } else {
-            heardAt = now
+            leaderContactAt = now
             armElection(now)
         }
     }

@@ -107,7 +107,7 @@ extension RaftGroup {
         if let target = transfer?.target, !current.voters.contains(target) { transfer = nil }
     }
 
-    /// Its own removal is committed: tells the others, asks the best of them to take over, and becomes a follower.
+    /// Its own removal is committed: notifies the others, asks the best of them to take over, and becomes a follower.
     mutating func resign(now: Instant, into outputs: inout Outputs) {
         for slot in peers.indices { sendHeartbeat(slot, into: &outputs) }
         let successor = peers.first { !$0.isLearner && $0.isRecentlyActive && $0.match == log.last.index }
@@ -145,7 +145,7 @@ extension RaftGroup {
         finishTransfer(slot, into: &outputs)
     }
 
-    /// Once the target holds the whole log, it may campaign. Repeated with every heartbeat, as the message may be lost.
+    /// Once the target has the whole log, it may campaign. Repeated with every heartbeat, as the message may be lost.
     func finishTransfer(_ slot: Int, into outputs: inout Outputs) {
         guard let transfer, transfer.target == peers[slot].node, peers[slot].match == log.last.index else { return }
         outputs.messages.append(Outputs.Addressed(to: transfer.target, message: .timeoutNow(term: term)))

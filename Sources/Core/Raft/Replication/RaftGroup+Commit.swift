@@ -180,7 +180,7 @@ extension RaftGroup {
 
 /// The result of a proposal.
 public enum Proposal: Hashable, Sendable {
-    /// Appended at this place of the leader's log; it takes effect if exactly that entry (index and term) commits.
+    /// Appended at this position of the leader's log; it takes effect if exactly that entry (index and term) commits.
     case appended(index: LogIndex, term: Term)
     case notLeader
     /// `RaftSettings.uncommittedBytesMax` is reached. Nothing was appended.

@@ -145,7 +145,7 @@ extension RaftGroup {
         case .matching(let index):
             guard index <= log.last.index else {
                 outputs.fault =
-                    "group \(group): node \(peers[slot].node) holds entries up to \(index) as committed, the leader's log of term "
+                    "group \(group): node \(peers[slot].node) has entries up to \(index) as committed, the leader's log of term "
                     + "\(term) ends at \(log.last.index)"
                 return
             }
@@ -180,8 +180,8 @@ extension RaftGroup {
     private mutating func receiveDiverging(
         probe: LogIndex, probeTerm: Term, previousIndex: LogIndex, slot: Int, now: Instant, into outputs: inout Outputs
     ) {
-        // A learner whose log does not say yet that it is a member may be given up by a node with an older directory,
-        // and come back blank. That is safe, as learners do not count for commits and are promoted only when they know.
+        // A learner whose log does not list it as a member yet may be given up by a node with an older directory, and
+        // come back blank. That is safe, as learners do not count for commits and are promoted only when they know.
         if peers[slot].isLearner, previousIndex <= peers[slot].match, probe < peers[slot].match,
             peers[slot].flow != .snapshot
         {
@@ -212,7 +212,7 @@ extension RaftGroup {
         let candidate =
             hint < log.base.index ? hint : log.newest(atOrBefore: hint, termAtMost: probeTerm).index
         guard candidate >= rejected else { return max(candidate, match) }
-        // The terms are no longer in memory: halve the distance, so that few loads find the place.
+        // The terms are no longer in memory: halve the distance, so that few loads find the position.
         return LogIndex(match.rawValue + (rejected.rawValue - 1 - match.rawValue) / 2)
     }
 
@@ -288,9 +288,9 @@ struct Progress: Sendable {
     var stalledHeartbeats = 0
 
     // MARK: Liveness
-    /// Heard from in this CheckQuorum period.
+    /// A message arrived in this CheckQuorum period.
     var isActive = false
-    /// Heard from in the period before.
+    /// A message arrived in the period before.
     var wasActive = false
     /// Its process is probably gone, until the next message.
     var isLost = false
@@ -376,7 +376,7 @@ struct Progress: Sendable {
         if isBulk { bulkThrough = through }
     }
 
-    /// The peer holds everything up to `index`.
+    /// The peer has everything up to `index`.
     mutating func acknowledge(_ index: LogIndex) {
         if index > match {
             match = index

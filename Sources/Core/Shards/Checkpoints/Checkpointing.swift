@@ -2,7 +2,7 @@ import HoldfastJSON
 public import HoldfastPrimitives
 
 extension ShardMachine {
-    /// Whether so much has changed, or a rebuild waits. `mutating`, so that a tick does not copy the machine.
+    /// Whether the changes reach either limit, or a rebuild waits. `mutating`, so that a tick copies nothing.
     package mutating func needsCheckpoint(entries: Int, entities count: Int) -> Bool {
         dirtyEntries >= entries || entities.changed.count >= count || (!rebuildsWanted.isEmpty && wantsCheckpoint)
     }
@@ -28,10 +28,10 @@ extension ShardMachine {
             ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.third)
         result.rest = ShardMeta(
             buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
-            version: version, forms: forms, graveyard: graveyard, quarantines: quarantines)
+            version: version, forms: forms, tombstones: tombstones, quarantines: quarantines)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
-        let taken = channels.takeChanges().rows
-        if !settings.broken.contains(.forgetLanes) { result.sessions += taken }
+        let channelRows = channels.takeChanges().rows
+        if !settings.broken.contains(.forgetLanes) { result.sessions += channelRows }
         result.keys = keys.takeChanges()
         result.scrubs = scrubs
         scrubs = []
@@ -172,30 +172,30 @@ struct ShardMeta: Sendable {
     /// As `ShardMachine.version`.
     var version: UInt32 = 1
     var forms = ShardForms()
-    var graveyard = ErasureTable()
+    var tombstones = TombstoneTable()
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<String> = []
 
 }
 
 extension ShardMeta {
-
     init(json: [UInt8]) throws(MalformedBytes) {
         if json.isEmpty { return }
         do throws(JSONError) {
-            let form = try JSON.decode(Form.self, from: json)
-            newestKey = form.newestKey
-            age = form.age.map(ShardAge.init)
-            now = WallTime(milliseconds: form.now ?? 0)
+            let stored = try JSON.decode(Stored.self, from: json)
+            newestKey = stored.newestKey
+            age = stored.age.map(ShardAge.init)
+            now = WallTime(milliseconds: stored.now ?? 0)
             work = StoredWork(
-                next: form.nextWork ?? 1, lineage: form.lineage ?? 0, items: try form.work.map(WorkItem.list) ?? [],
-                rows: form.workRows)
-            version = form.version ?? 1
-            forms = form.forms ?? ShardForms()
-            graveyard = form.graveyard ?? ErasureTable()
-            graveyard.hasBlanks = form.hasBlanks ?? false
-            quarantines = Set(form.quarantines ?? [])
-            buckets = form.keyBuckets
+                next: stored.nextWork ?? 1, clusterHash: stored.lineage ?? 0,
+                items: try stored.work.map(WorkItem.list) ?? [],
+                rows: stored.workRows)
+            version = stored.version ?? 1
+            forms = stored.forms ?? ShardForms()
+            tombstones = stored.graveyard ?? TombstoneTable()
+            tombstones.hasBlanks = stored.hasBlanks ?? false
+            quarantines = Set(stored.quarantines ?? [])
+            buckets = stored.keyBuckets
         } catch {
             throw MalformedBytes("the checkpoint's meta value cannot be read: \(error)")
         }
@@ -206,21 +206,21 @@ extension ShardMeta {
 
     /// - Complexity: below format floor 3, linear in open work items: do not call it on the node's loop.
     func json() -> [UInt8] {
-        var form = Form(
+        var stored = Stored(
             newestKey: newestKey, keyBuckets: buckets, age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
-        if version > 1 { form.version = version }
-        if forms.newest != nil { form.forms = forms }
-        if !graveyard.isEmpty { form.graveyard = graveyard }
-        if graveyard.hasBlanks { form.hasBlanks = true }
-        if !quarantines.isEmpty { form.quarantines = quarantines.sorted() }
+        if version > 1 { stored.version = version }
+        if forms.newest != nil { stored.forms = forms }
+        if !tombstones.isEmpty { stored.graveyard = tombstones }
+        if tombstones.hasBlanks { stored.hasBlanks = true }
+        if !quarantines.isEmpty { stored.quarantines = quarantines.sorted() }
         if work.next > 1 {
-            if work.rows == nil { form.work = WorkItem.json(of: work.items) }
-            form.workRows = work.rows
-            form.nextWork = work.next
-            form.lineage = work.lineage
+            if work.rows == nil { stored.work = WorkItem.json(of: work.items) }
+            stored.workRows = work.rows
+            stored.nextWork = work.next
+            stored.lineage = work.clusterHash
         }
         do throws(JSONError) {
-            return try JSON.encode(form)
+            return try JSON.encode(stored)
         } catch {
             preconditionFailure("integers have JSON, but: \(error)")
         }
@@ -228,7 +228,7 @@ extension ShardMeta {
 
     private static let bucketCountMax = 1 << 32
 
-    private struct Form: Codable {
+    private struct Stored: Codable {
         var newestKey: Int64
         var keyBuckets: [KeyTable.Bucket]
         /// Written from format 2 on.
@@ -243,7 +243,7 @@ extension ShardMeta {
         /// Written from format 3 on.
         var forms: ShardForms?
         /// Written once an entity was erased.
-        var graveyard: ErasureTable?
+        var graveyard: TombstoneTable?
         /// Concerns this replica only.
         var hasBlanks: Bool?
         var quarantines: [String]?

@@ -105,22 +105,22 @@ extension ShardMachine {
             if needsRebuild(slot, request, result, isFatal) { return }
             let position = entities.add(slot)
             entities.settle(position)
-            if slot.readsEvents, let stored = result.state, request.isRebuild || isOfOthers(stored) {
+            if slot.readsEvents, let stored = result.state, request.isRebuild || isFromOtherCode(stored) {
                 keepMigrated(position)
             }
             return
         }
-        guard case .notLoaded(let revision) = entities.slots[position].base, !isOnItsWayToJournal(position) else {
+        guard case .notLoaded(let revision) = entities.slots[position].base, !isAwaitingCheckpoint(position) else {
             return
         }
-        guard isNext(request) else { return askAgain(position) }
+        guard isNext(request) else { return requestRebuild(position) }
         let stored = try slot(of: request, from: result.state, isFatal)
-        if needsRebuild(stored, request, result, isFatal) { return askAgain(position) }
+        if needsRebuild(stored, request, result, isFatal) { return requestRebuild(position) }
         guard stored.revision == revision else {
-            if graveyard.hasBlanks { return try catchUp(position, from: gap(in: request.entity, at: revision)) }
+            if tombstones.hasBlanks { return try catchUp(position, from: gap(in: request.entity, at: revision)) }
             throw MalformedBytes(
                 "the checkpoint at \(writtenCheckpoint) has an entity at revision \(stored.revision) whose later entries "
-                    + "go on from \(revision)")
+                    + "continue from \(revision)")
         }
         try catchUp(position, from: stored)
         if request.isRebuild, !entities.slots[position].isChanged { keepMigrated(position) }
@@ -130,11 +130,12 @@ extension ShardMachine {
     func gap(in entity: [UInt8], at revision: UInt64) -> EntitySlot {
         let lost = StoredState(revision: revision, state: StoredState.lost, version: runtime.version)
         return EntitySlot(
-            id: entity, base: .unreadable(lost, reason: "it was erased, and this replica has not come so far yet"))
+            id: entity,
+            base: .unreadable(lost, reason: "it was erased, and this replica has not reached the erasure yet"))
     }
 
-    /// This code cannot read a state that another version wrote. That is no loss while its events are there: ask for a
-    /// state rebuilt from them.
+    /// This code cannot read a state that another version wrote. Returns whether to load its events, or more of them,
+    /// to rebuild it.
     private mutating func needsRebuild(
         _ slot: EntitySlot, _ request: LoadRequest, _ result: LoadResult, _ isFatal: Bool
     ) -> Bool {
@@ -152,19 +153,19 @@ extension ShardMachine {
     /// Whether these events continue those that have been read. Two loads may have returned the same ones.
     private func isNext(_ request: LoadRequest) -> Bool {
         !request.isRebuild
-            || request.origin == partlyRebuilt[request.entity]?.revision ?? graveyard.origin(of: request.entity)
+            || request.origin == partlyRebuilt[request.entity]?.revision ?? tombstones.origin(of: request.entity)
     }
 
     /// The current checkpoint needs the state, so request what is still missing.
-    private mutating func askAgain(_ position: Int) {
-        let place = entities.slots[position].checkpointPosition
-        if place >= 0, checkpoint?.entities[place].content == nil {
+    private mutating func requestRebuild(_ position: Int) {
+        let offset = entities.slots[position].checkpointPosition
+        if offset >= 0, checkpoint?.entities[offset].content == nil {
             checkpoint!.rebuilds.append(entities.slots[position].id)
         }
     }
 
     /// Whether another version of the code has made the stored state.
-    private func isOfOthers(_ stored: StoredState) -> Bool {
+    private func isFromOtherCode(_ stored: StoredState) -> Bool {
         !stored.state.isEmpty && stored.version.map { $0 != codeID } ?? false
     }
 
@@ -176,13 +177,13 @@ extension ShardMachine {
         hasMigratedStates = true
     }
 
-    /// Stores an entity that other code has written in this code's form, with the next checkpoint.
+    /// Has the next checkpoint rewrite a state that other code has stored.
     ///
     /// - Returns: what to load for that; nil if nothing.
     public mutating func migrate(_ entity: [UInt8]) -> LoadRequest? {
         guard let position = entities.position(of: entity) else { return load(of: entity) }
         switch entities.slots[position].base {
-        case .notLoaded where isOnItsWayToJournal(position): return nil
+        case .notLoaded where isAwaitingCheckpoint(position): return nil
         case .notLoaded: return load(of: entity)
         case .value where entities.slots[position].isChanged: hasMigratedStates = true
         case .value: keepMigrated(position)
@@ -197,17 +198,17 @@ extension ShardMachine {
     /// Combines the journal's state with the events since.
     private mutating func catchUp(_ position: Int, from stored: EntitySlot) throws(MalformedBytes) {
         let events = entities.slots[position].unapplied
-        let place = entities.slots[position].checkpointPosition
+        let offset = entities.slots[position].checkpointPosition
         var awaited: Int?
-        if place >= 0, let captured = checkpoint?.entities[place], captured.content == nil {
+        if offset >= 0, let captured = checkpoint?.entities[offset], captured.content == nil {
             awaited = captured.unapplied
         }
         var slot = stored
-        for (offset, run) in events.enumerated() {
-            if offset == awaited { checkpoint?.fill(place, with: slot.checkpointContent) }
+        for (count, run) in events.enumerated() {
+            if count == awaited { checkpoint?.fill(offset, with: slot.checkpointContent) }
             try slot.append(run)
         }
-        if events.count == awaited { checkpoint?.fill(place, with: slot.checkpointContent) }
+        if events.count == awaited { checkpoint?.fill(offset, with: slot.checkpointContent) }
         entities.slots[position].base = slot.base
         entities.slots[position].unapplied = slot.unapplied
         entities.slots[position].unappliedReason = slot.unappliedReason
@@ -220,7 +221,7 @@ extension ShardMachine {
         -> EntitySlot
     {
         let entity = request.entity
-        let origin = graveyard.origin(of: entity)
+        let origin = tombstones.origin(of: entity)
         var first = StoredState(revision: origin, state: [], version: codeID)
         if isFatal { first.state = (try? runtime.initial.encoded()) ?? StoredState.lost }
         // Erased data may still be there until the next checkpoint.
@@ -236,7 +237,7 @@ extension ShardMachine {
             switch (isFatal, stored.state.isEmpty) {
             case (true, let isRebuilt): .unreadable(isRebuilt ? first : stored, reason: Self.fatal)
             case (false, true): .value(runtime.initial, revision: origin)
-            case (false, false): self.base(from: stored, isAllThereIs: request.isRebuild)
+            case (false, false): self.base(from: stored, isTrimmed: request.isRebuild)
             }
         var slot = firstSlot(of: entity, base)
         if request.isRebuild, stored.state.isEmpty, let begun = partlyRebuilt[entity] {
@@ -247,7 +248,7 @@ extension ShardMachine {
         guard let unapplied = stored.unapplied else { return slot }
         guard let runs = EventRun.runs(unapplied) else {
             throw MalformedBytes(
-                "the events of \(String(decoding: entity, as: UTF8.self)) that wait to be read are no events")
+                "the events of \(String(decoding: entity, as: UTF8.self)) that wait to be read are malformed")
         }
         for run in runs where run.events != RecordedOutcome.noEvents { try slot.append(run) }
         return slot
@@ -265,8 +266,8 @@ extension ShardMachine {
 
     /// A state that other code made is not used: the author's `upgrade` converts it, or it is rebuilt from its events.
     ///
-    /// - Parameter isAllThereIs: its events were requested and are trimmed.
-    private func base(from stored: StoredState, isAllThereIs: Bool) -> EntitySlot.Base {
+    /// - Parameter isTrimmed: its events were requested and are trimmed.
+    private func base(from stored: StoredState, isTrimmed: Bool) -> EntitySlot.Base {
         if stored.isQuarantined, stored.state == StoredState.lost {
             return .unreadable(stored, reason: "its state was never encoded")
         }
@@ -276,7 +277,7 @@ extension ShardMachine {
             if isOwn || settings.broken.contains(.useForeignState) {
                 return .value(try runtime.decodeState(stored.state), revision: stored.revision)
             }
-            guard let version = stored.version.map(forms.version) ?? (isAllThereIs ? 1 : nil) else {
+            guard let version = stored.version.map(forms.version) ?? (isTrimmed ? 1 : nil) else {
                 return .unreadable(stored, reason: "it has no code version")
             }
             if version == runtime.version, stored.version == nil {
@@ -286,12 +287,12 @@ extension ShardMachine {
                 return .value(value, revision: stored.revision)
             }
             // Nobody sees this reason, as a rebuild follows.
-            guard isAllThereIs else { return .unreadable(stored, reason: "it was made by another version of the code") }
+            guard isTrimmed else { return .unreadable(stored, reason: "it was made by another version of the code") }
             return .unreadable(
                 stored,
                 reason:
                     "it was made by version \(version) of the kind's code, this program has version \(runtime.version), and the events of which it could "
-                    + "be rebuilt are trimmed. The kind's `upgrade` can take it on")
+                    + "be rebuilt are trimmed. The kind's `upgrade` can convert it")
         } catch {
             return .unreadable(stored, reason: error.reason)
         }
@@ -316,7 +317,7 @@ extension ShardMachine {
         rebuildsWanted.contains(entity) || rebuilding.contains(entity)
     }
 
-    /// Whether some of them wait for a checkpoint that has not been begun.
+    /// Whether a rebuild waits for a checkpoint that has not begun.
     public var wantsCheckpoint: Bool {
         rebuildsWanted.contains { entity in
             guard let position = entities.position(of: entity) else { return false }
@@ -331,7 +332,7 @@ extension ShardMachine {
         for entity in rebuildsWanted.sorted(by: { $0.lexicographicallyPrecedes($1) }) where loads.count < limit {
             if let position = entities.position(of: entity), !entities.forget(position) {
                 // All its events since the journal's state are in memory.
-                guard case .notLoaded = entities.slots[position].base, !isOnItsWayToJournal(position) else { continue }
+                guard case .notLoaded = entities.slots[position].base, !isAwaitingCheckpoint(position) else { continue }
             }
             rebuildsWanted.remove(entity)
             rebuilding.insert(entity)
@@ -352,13 +353,13 @@ extension ShardMachine {
     }
 
     /// Whether `dropState` has dropped a state that the journal does not have yet.
-    func isOnItsWayToJournal(_ position: Int) -> Bool {
-        let place = entities.slots[position].checkpointPosition
-        guard place >= 0, case .notLoaded = entities.slots[position].base else { return false }
-        return checkpoint?.entities[place].content != nil
+    func isAwaitingCheckpoint(_ position: Int) -> Bool {
+        let offset = entities.slots[position].checkpointPosition
+        guard offset >= 0, case .notLoaded = entities.slots[position].base else { return false }
+        return checkpoint?.entities[offset].content != nil
     }
 
-    /// Whether requests for the entity can be answered.
+    /// Throws while the entity is quarantined or about to be rebuilt.
     @inline(__always)
     func checkAvailability(of entity: [UInt8]) throws(Failure) {
         if !quarantines.isEmpty, quarantines.contains(String(decoding: entity, as: UTF8.self)) {

@@ -203,7 +203,7 @@ package struct ParsedShard: Sendable {
 
     package init(_ restored: RestoredShard) throws(MalformedBytes) {
         meta = try ShardMeta(json: restored.meta)
-        work = try WorkTable(meta.work, rows: restored.work, pepper: meta.graveyard.pepper)
+        work = try WorkTable(meta.work, rows: restored.work, pepper: meta.tombstones.pepper)
         self.restored = restored
         self.restored.work = []
     }

@@ -19,7 +19,7 @@ struct EntityTable: Sendable {
     private var pepper: UniqueID?
     /// Indexes of slots that changed since the last checkpoint began, each once.
     private(set) var changed: [Int] = []
-    /// Whether it began with an empty shard and has evicted nothing.
+    /// Whether all entities are in memory: the shard began empty, and nothing was evicted.
     private(set) var isComplete: Bool
     /// The estimated memory of all slots. A changed one counts as it was before, until its checkpoint is written.
     private(set) var memoryBytes = 0
@@ -61,12 +61,12 @@ struct EntityTable: Sendable {
     /// Call it after a slot was used or changed. Evicts others if there are too many.
     @inline(__always)
     mutating func settle(_ position: Int) {
-        // `markChanged` has taken it off the list.
+        // A changed slot is not in the list of evictable ones.
         if !slots[position].isChanged { relist(position) }
     }
 
     private mutating func relist(_ position: Int) {
-        precondition(!slots[position].id.isEmpty, "the slot \(position) was given up")
+        precondition(!slots[position].id.isEmpty, "the slot \(position) was evicted")
         unlist(position)
         guard slots[position].isEvictable else { return }
         measure(position)
@@ -193,9 +193,9 @@ private struct SlotIndex: Sendable {
 
     @inline(__always)
     private func probe(from hash: UInt32, until isFound: (Cell) -> Bool) -> Int {
-        var place = Int(hash) & mask
-        while !isFound(cells[place]) { place = (place + 1) & mask }
-        return place
+        var index = Int(hash) & mask
+        while !isFound(cells[index]) { index = (index + 1) & mask }
+        return index
     }
 
     mutating func insert(_ id: [UInt8], at position: Int) {
@@ -213,14 +213,14 @@ private struct SlotIndex: Sendable {
     mutating func remove(_ id: [UInt8], at position: Int) {
         count -= 1
         var gap = probe(from: Self.hash(id)) { Int($0.position) == position }
-        var place = (gap + 1) & mask
-        while cells[place].isUsed {
+        var index = (gap + 1) & mask
+        while cells[index].isUsed {
             // Moves a cell into the gap if a look-up would stop there before it.
-            if (place - Int(cells[place].hash)) & mask >= (place - gap) & mask {
-                cells[gap] = cells[place]
-                gap = place
+            if (index - Int(cells[index].hash)) & mask >= (index - gap) & mask {
+                cells[gap] = cells[index]
+                gap = index
             }
-            place = (place + 1) & mask
+            index = (index + 1) & mask
         }
         cells[gap] = Cell()
     }
@@ -243,14 +243,14 @@ struct EntitySlot: Sendable {
     /// Proposals not yet committed, and the index of the last.
     var proposals = 0
     var lastProposal = LogIndex.zero
-    /// Its place in the checkpoint under way, or -1.
+    /// Its position in the checkpoint under way, or -1.
     var checkpointPosition = -1
-    /// Its `size`, as the table's sums include it.
+    /// The `size` that the table's sums currently include.
     fileprivate var counted: (bytes: UInt32, memory: UInt32) = (0, 0)
     /// The revision at which it was erased, while it has no newer events.
     var erasedAt: UInt64?
     var isErased: Bool { erasedAt == revision }
-    /// Whether its state comes from one whose code version is unknown.
+    /// Whether its state derives from a stored state without a code version.
     var isUnversioned = false
     /// Whether it changed since the last checkpoint began, and is in the table's list of changes.
     var isChanged = false
@@ -279,7 +279,7 @@ struct EntitySlot: Sendable {
         newestRevision = base.revision
     }
 
-    /// The slot, its places in the index and the list of evictable slots, and the allocation of its id.
+    /// The slot, its entries in the index and the list of evictable slots, and the allocation of its id.
     private static var overhead: Int { MemoryLayout<Self>.stride + 16 + 24 + 48 }
 
     /// The approximate bytes of its id and its state's JSON, and an estimate of all the memory that it takes.
@@ -333,7 +333,7 @@ struct EntitySlot: Sendable {
             reason: reason)
     }
 
-    /// Adds committed events. They are applied if the state is loaded and can take them.
+    /// Adds committed events. They are applied if the state is loaded and can read them.
     /// - Parameter count: the number of events, if known.
     /// - Throws: if the events are not a JSON array.
     mutating func append(_ run: EventRun, count: Int? = nil) throws(MalformedBytes) {

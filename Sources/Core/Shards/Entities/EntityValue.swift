@@ -39,7 +39,7 @@ struct Unreadable: Error {
     var reason: String
 }
 
-/// A state by itself: one of a fixed size, or one that is known to be storable.
+/// A state without a `History`: it has a fixed size, or is known to be storable.
 final class TypedValue<E: Entity>: EntityValue {
     let entity: E
     let kind: TypedKind<E>
@@ -145,7 +145,7 @@ extension TypedKind {
         }
     }
 
-    /// One event is the rule, and is faster to encode without the array.
+    /// Most commands have one event, which is faster to encode without the array.
     private static func encode(_ events: [E.Event], by coder: JSONCoder<E.Event>, of name: String) throws(Failure)
         -> [UInt8]
     {
@@ -164,7 +164,7 @@ extension TypedKind {
         return EventArray.joined(arrays)
     }
 
-    /// Calls `body` with the events in today's form.
+    /// Calls `body` with the events, upcast to this code's version.
     /// - Returns: the number of stored events.
     @inline(__always)
     private func forEachEvent(of run: EventRun, _ body: (E.Event) -> Void) throws(Unreadable) -> Int {
@@ -246,7 +246,7 @@ private final class Named<Body: Sendable>: Sendable {
 /// A kind's commands and queries by stable name. One for each kind and process, shared by all its values.
 ///
 /// The compiler cannot specialize this code for an application's types. So the path of a command avoids collections,
-/// optionals and enumerations of `E`: each costs a look-up of metadata, about 330 instructions.
+/// optionals and enumerations of `E`: each costs a look-up of metadata.
 final class TypedKind<E: Entity>: Sendable {
     typealias Decide =
         @Sendable (_ payload: [UInt8], _ entity: E, _ context: Context) throws(Failure) -> UnappliedDecision

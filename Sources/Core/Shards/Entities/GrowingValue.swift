@@ -35,7 +35,7 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     private var kind: TypedKind<E> { history.start.kind }
     private var entity: E { history.state(after: count) }
 
-    /// Leaves later events behind, such as those of a decision that was not logged.
+    /// Drops later events, such as those of a decision that was not logged.
     private func branch() { if count < history.runs.count { history = history.prefix(count) } }
 
     func decide(command name: String, payload: [UInt8], in context: Context) -> Decided {
@@ -66,7 +66,7 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     func encoded() throws(Unreadable) -> [UInt8] { try kind.encode(state: entity) }
 
     /// Checks only an excerpt of a large state; `substitute` covers what that misses. If the excerpt fails, the whole
-    /// state decides, as a type may read its parts in another way than it writes them.
+    /// state is checked, as a type may read its parts differently than it writes them.
     func checked(after previous: any EntityValue) throws(Unreadable) -> any EntityValue {
         let maySkip = history.start.bytes > StateSize.small && bytes <= StateSize.max
         if maySkip, JSON.isExcerptStorable(of: entity, changedBy: history.runs[count - 1].events) { return self }
@@ -93,12 +93,12 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     }
 }
 
-/// A storable state and the events since, with the resulting state at two places.
+/// A storable state and the events since, with the resulting state at two positions.
 private final class History<E: Entity> {
     let start: TypedValue<E>
     private(set) var runs: [EventRun] = []
     private(set) var eventBytes = 0
-    /// Beyond it a new history begins. That takes a check of the whole state, which so many events have paid for.
+    /// Beyond it a new history begins. That needs a check of the whole state, which these events amortize.
     var eventBytesMax: Int
     private var newest: E
     /// Follows the committed state on demand, while an owner's proposals are ahead of it.

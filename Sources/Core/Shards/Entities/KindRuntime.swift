@@ -12,7 +12,7 @@ public struct KindRuntime: Sendable {
     public let queries: [String]
     /// The type itself, for descriptions.
     public let entity: any Entity.Type
-    /// How older events read now.
+    /// Converts events of earlier versions.
     package let upcasts: Upcasts
     /// The entity before its first event.
     let initial: any EntityValue
@@ -91,7 +91,7 @@ public struct KindRuntime: Sendable {
 extension TypedKind {
     /// Lets `decide` see only senders that the command allows; other commands pay nothing for the check.
     ///
-    /// Clients can forge neither mark: `isOwn` never crosses the wire, and `Engine.admit` refuses a shard's session.
+    /// Clients can forge neither origin: `isOwn` never crosses the wire, and `Engine.admit` refuses a shard's session.
     static func guarding(_ decide: @escaping Decide, of type: any Command<E>.Type, named name: String) -> Decide {
         guard let ofClients = type.denial(named: name, isOwn: false, isMessage: false) else { return decide }
         let ofMessages = type.denial(named: name, isOwn: false, isMessage: true)
@@ -106,7 +106,7 @@ extension TypedKind {
 /// An event that a kind's code cannot read.
 public struct UnreadableEvent: Sendable {
     public var event: [UInt8]
-    /// Its place among the events of its command.
+    /// Its position among the events of its command.
     public var offset: Int
     public var reason: String
 }

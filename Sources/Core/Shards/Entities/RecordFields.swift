@@ -46,23 +46,23 @@ package enum EventArray {
         let (comma, last) = (UInt8(ascii: ","), bytes.count - 8)
         guard last >= 0 else { return bytes.contains(comma) }
         let ones: UInt64 = 0x0101_0101_0101_0101
-        for place in 0..<bytes.count / 8 + 1 {
+        for chunk in 0..<bytes.count / 8 + 1 {
             let word =
-                bytes.loadUnaligned(fromByteOffset: min(8 &* place, last), as: UInt64.self) ^ (ones &* UInt64(comma))
+                bytes.loadUnaligned(fromByteOffset: min(8 &* chunk, last), as: UInt64.self) ^ (ones &* UInt64(comma))
             // Commas are zero now, and the first zero byte gains its high bit by the subtraction.
             if (word &- ones) & ~word & (ones << 7) != 0 { return true }
         }
         return false
     }
 
-    /// The element after the comma or bracket at `place`, which is moved behind it; nil if there is none.
-    package static func next(in bytes: UnsafeRawBufferPointer, from place: inout Int) -> UnsafeRawBufferPointer? {
+    /// The element after the comma or bracket at `cursor`, which moves to its end; nil if there is none.
+    package static func next(in bytes: UnsafeRawBufferPointer, from cursor: inout Int) -> UnsafeRawBufferPointer? {
         let last = bytes.count - 1
-        guard last >= 2, place < last, bytes[0] == UInt8(ascii: "["), bytes[last] == UInt8(ascii: "]"),
-            let end = endOfElement(in: bytes, from: place + 1, before: last)
+        guard last >= 2, cursor < last, bytes[0] == UInt8(ascii: "["), bytes[last] == UInt8(ascii: "]"),
+            let end = endOfElement(in: bytes, from: cursor + 1, before: last)
         else { return nil }
-        defer { place = end }
-        return UnsafeRawBufferPointer(rebasing: bytes[place + 1..<end])
+        defer { cursor = end }
+        return UnsafeRawBufferPointer(rebasing: bytes[cursor + 1..<end])
     }
 
     /// The end of the element that begins at `start`: at a comma or at `last`; nil if malformed.
@@ -148,8 +148,8 @@ public struct EventRun: Hashable, Sendable {
         // An object's members are split like an array's elements.
         let isWhole = EventArray.forEachElement(
             of: [UInt8(ascii: "[")] + text.dropFirst().dropLast() + [UInt8(ascii: "]")]
-        ) { place in
-            let member = text[place]
+        ) { range in
+            let member = text[range]
             guard let colon = member.firstIndex(of: UInt8(ascii: ":")),
                 let version = UInt32(String(decoding: member[..<colon].dropFirst().dropLast(), as: UTF8.self))
             else { return isSound = false }
@@ -185,7 +185,7 @@ enum RecordedOutcome {
     static func decoded(from record: EntryRecord) throws(MalformedBytes) -> CommandResult {
         guard record.events == noEvents else { return CommandResult(json: record.reply) }
         let bytes = record.reply
-        guard bytes.last == end else { throw MalformedBytes("a recorded answer is cut short") }
+        guard bytes.last == end else { throw MalformedBytes("a recorded answer is truncated") }
         if bytes.starts(with: replyPrefix) {
             return CommandResult(json: Array(bytes[replyPrefix.count..<bytes.count - 1]))
         }
@@ -197,7 +197,7 @@ enum RecordedOutcome {
         } catch {
             throw MalformedBytes("a recorded refusal cannot be read: \(error)")
         }
-        guard start < bytes.count else { throw MalformedBytes("a recorded refusal is cut short") }
+        guard start < bytes.count else { throw MalformedBytes("a recorded refusal is truncated") }
         return CommandResult(json: Array(bytes[start..<bytes.count - 1]), refusalMessage: message)
     }
 

@@ -2,15 +2,15 @@ package import HoldfastEntities
 import HoldfastJSON
 package import HoldfastPrimitives
 
-/// The forms of a kind that have served a shard. They tell which code made a stored state (hazard foreign-state).
+/// The `KindForm`s that have served a shard. They identify the code that made a stored state (hazard foreign-state).
 ///
-/// A version's number belongs to the first form that served under it. Any other form marks its states with its id
-/// instead, so that no program takes another's states for its own.
+/// A version's number belongs to the first form that served under it. Any other form stores its states under its id
+/// instead, so that no program mistakes another's states for its own.
 package struct ShardForms: Codable, Hashable, Sendable {
     /// Nil until an owner records one, which needs format 3.
     package private(set) var newest: KindForm?
     private var served: [Served] = []
-    /// The forms that have marked states on this replica, even if they never served.
+    /// The forms that have stored states on this replica, even if they never served.
     private var run: [Served] = []
     /// Whether states of several forms of one version may be stored. Concerns this replica only.
     package fileprivate(set) var isMixed = false
@@ -25,7 +25,7 @@ package struct ShardForms: Codable, Hashable, Sendable {
     /// As of a checkpoint.
     package init(meta: [UInt8]) { self = (try? ShardMeta(json: meta))?.forms ?? ShardForms() }
 
-    /// Follows a record without an entity.
+    /// Applies the metadata of a record without an entity.
     /// - Returns: whether it activates a form.
     @discardableResult
     package mutating func follow(metadata: [UInt8]) -> Bool {

@@ -25,7 +25,7 @@ extension ShardMachine {
     /// Erased entities whose hashes are at least `first`, about `count` of them.
     /// - Complexity: linear in all erased entities.
     public func erasures(from first: UInt64, count: Int = 4_096) -> ErasurePage {
-        graveyard.page(from: first, count: count)
+        tombstones.page(from: first, count: count)
     }
 }
 
@@ -37,7 +37,7 @@ public struct LogEraser {
     /// The log's own pepper, which its hashes are made with.
     private var ownPepper: UniqueID?
     private var found: [[UInt8]: Found] = [:]
-    /// Erasures after the end of the copy, of entries that are erased already.
+    /// Erasures in entries after the end of the copy. The copied entries that they concern are blank already.
     private var later: [Erasure] = []
     private var end = LogIndex.zero
     private var lastRecord: [UInt8]?
@@ -59,7 +59,7 @@ public struct LogEraser {
     /// How many entities were removed.
     public var count: Int { found.count }
 
-    private func grave(of entity: [UInt8]) -> ErasedEntity? {
+    private func tombstone(of entity: [UInt8]) -> ErasedEntity? {
         guard let pepper, !erased.isEmpty, !entity.isEmpty else { return nil }
         return erased[Erasure.hash(entity, pepper)]
     }
@@ -72,11 +72,11 @@ public struct LogEraser {
         guard let record = try? EntryRecord(encoded: entry.payload) else { return entry.payload }
         if record.entity.isEmpty, let erasure = record.erasures.last { ownPepper = erasure.pepper }
         // An entity that was used again after its erasure continues at its revision.
-        guard let grave = grave(of: record.entity),
-            record.firstRevision <= grave.revision || record.events == RecordedOutcome.noEvents,
+        guard let tombstone = tombstone(of: record.entity),
+            record.firstRevision <= tombstone.revision || record.events == RecordedOutcome.noEvents,
             let blank = BlankRecord.payload(erasing: entry.payload)
         else { return entry.payload }
-        found[record.entity, default: Found(revision: grave.revision)].entries.append(entry.index)
+        found[record.entity, default: Found(revision: tombstone.revision)].entries.append(entry.index)
         if case .key(let key)? = record.request { found[record.entity]!.keys.insert(key) }
         return blank
     }
@@ -84,8 +84,8 @@ public struct LogEraser {
     /// Removes erased entities from the checkpoint with which a trimmed log begins.
     public mutating func strip(_ state: inout ShardCheckpoint) {
         for row in state.entities {
-            if let grave = grave(of: row.entity), row.revision <= grave.revision {
-                found[row.entity] = Found(revision: grave.revision)
+            if let tombstone = tombstone(of: row.entity), row.revision <= tombstone.revision {
+                found[row.entity] = Found(revision: tombstone.revision)
             }
         }
         for row in state.keys where found[row.entity] != nil { found[row.entity]!.keys.insert(row.key) }
@@ -93,7 +93,7 @@ public struct LogEraser {
         state.keys.removeAll { found[$0.entity] != nil }
     }
 
-    /// An entry after the end of the copy.
+    /// Notes the erasures in an entry after the end of the copy.
     public mutating func leaveOut(_ entry: Entry) {
         guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload), record.entity.isEmpty else {
             return
@@ -112,7 +112,7 @@ public struct LogEraser {
         for (entity, traces) in found.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             var keys = Set(traces.keys.map { Erasure.hash(entity, key: $0, pepper) })
             if pepper == self.pepper {
-                keys.formUnion(grave(of: entity)?.keys.compactMap { UInt64($0, radix: 16) } ?? [])
+                keys.formUnion(tombstone(of: entity)?.keys.compactMap { UInt64($0, radix: 16) } ?? [])
             }
             erasures.append(
                 Erasure(

@@ -23,7 +23,7 @@ extension ShardMachine {
     }
 
     /// The revision at which an entity begins: above 0 if it was erased before.
-    public func origin(of entity: [UInt8]) -> UInt64 { graveyard.origin(of: entity) }
+    public func origin(of entity: [UInt8]) -> UInt64 { tombstones.origin(of: entity) }
 
     /// Includes proposals; 0 if the entity is not in memory.
     public func newestRevision(of entity: [UInt8]) -> UInt64 {
@@ -56,23 +56,23 @@ extension ShardMachine {
                 if case .key(let key)? = record.request { keys.append(key) }
             }
             // If the entity's entries are trimmed, its state and its timers still exist.
-            guard !entries.isEmpty || revision > graveyard.origin(of: entity) || work.hasItems(of: entity) else {
+            guard !entries.isEmpty || revision > tombstones.origin(of: entity) || work.hasItems(of: entity) else {
                 entities.settle(position)
-                if let grave = graveyard.grave(of: entity) {
+                if let tombstone = tombstones.tombstone(of: entity) {
                     // A repeated erasure without new events in between.
                     return .done(
                         StoredReply(
-                            index: LogIndex(grave.index), term: appliedTerm, revision: grave.revision, fingerprint: 0,
-                            outcome: .null()))
+                            index: LogIndex(tombstone.index), term: appliedTerm, revision: tombstone.revision,
+                            fingerprint: 0, outcome: .null()))
                 }
                 throw Failure(
                     .notFound,
                     "nothing is known of “\(String(decoding: entity, as: UTF8.self))”: there is nothing to erase")
             }
             try checkUnderWay(entity)
-            // The erasure has a revision of its own: a reader who knows the last state must not take the blank one for it.
-            if revision > graveyard.origin(of: entity) { revision += 1 }
-            let pepper = graveyard.pepper ?? self.pepper ?? salt
+            // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
+            if revision > tombstones.origin(of: entity) { revision += 1 }
+            let pepper = tombstones.pepper ?? self.pepper ?? salt
             self.pepper = pepper
             let erasure = Erasure(
                 entity: Erasure.hash(entity, pepper), pepper: pepper, revision: revision,
@@ -104,7 +104,7 @@ extension ShardMachine {
 
     /// The erasure is committed.
     mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
-        graveyard.applyErasure(erasure, at: index)
+        tombstones.applyErasure(erasure, at: index)
         let indexes = erasure.indexes
         func isErased(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, erasure.pepper) == erasure.entity }
         var scrub = Scrub(
@@ -136,21 +136,21 @@ extension ShardMachine {
         scrubs.append(scrub)
     }
 
-    /// A checkpoint from before the erasure may still wait for the state. It gets none, at the entity's old revision.
+    /// A checkpoint from before the erasure may still wait for the state. It gets `null`, at the old revision.
     private mutating func fillErased(_ position: Int) {
-        let (slot, place) = (entities.slots[position], entities.slots[position].checkpointPosition)
-        guard place >= 0, let captured = checkpoint?.entities[place], captured.content == nil else { return }
+        let (slot, offset) = (entities.slots[position], entities.slots[position].checkpointPosition)
+        guard offset >= 0, let captured = checkpoint?.entities[offset], captured.content == nil else { return }
         let events = slot.unapplied.prefix(captured.unapplied).eventCount
         let lost = StoredState(
             revision: slot.base.revision + UInt64(events), state: StoredState.lost, version: runtime.version,
             unapplied: RecordedOutcome.noEvents)
-        checkpoint!.fill(place, with: .stored(lost))
+        checkpoint!.fill(offset, with: .stored(lost))
     }
 }
 
 /// What a shard keeps about erased entities. It depends on the log alone.
-struct ErasureTable: Codable, Hashable, Sendable {
-    struct ErasedEntry: Codable, Hashable, Sendable {
+struct TombstoneTable: Codable, Hashable, Sendable {
+    struct Tombstone: Codable, Hashable, Sendable {
         /// The erasure's revision. A new entity with that id continues from it.
         var revision: UInt64
         /// Hashes of its idempotency keys, kept as long as the keys would have been.
@@ -161,55 +161,55 @@ struct ErasureTable: Codable, Hashable, Sendable {
 
     private(set) var pepper: UniqueID?
     /// By the hash of the entity's id, as text because JSON's keys are.
-    private var graves: [String: ErasedEntry] = [:]
+    private var byHash: [String: Tombstone] = [:]
     /// Whether this replica has received entries that were erased before. Until it reaches their erasures, its entities
     /// may have gaps.
     var hasBlanks = false
 
-    var isEmpty: Bool { graves.isEmpty }
+    var isEmpty: Bool { byHash.isEmpty }
 
-    private enum CodingKeys: CodingKey { case pepper, graves }
+    private enum CodingKeys: String, CodingKey { case pepper, byHash = "graves" }
 
-    func grave(of entity: [UInt8]) -> ErasedEntry? {
-        guard let pepper, !graves.isEmpty else { return nil }
-        return graves[Self.name(Erasure.hash(entity, pepper))]
+    func tombstone(of entity: [UInt8]) -> Tombstone? {
+        guard let pepper, !byHash.isEmpty else { return nil }
+        return byHash[Self.name(Erasure.hash(entity, pepper))]
     }
 
     /// The revision at which an entity begins.
-    func origin(of entity: [UInt8]) -> UInt64 { grave(of: entity)?.revision ?? 0 }
+    func origin(of entity: [UInt8]) -> UInt64 { tombstone(of: entity)?.revision ?? 0 }
 
     /// Whether a command used this key before its entity was erased.
     func hasKey(_ key: [UInt8], of entity: [UInt8]) -> Bool {
-        guard let pepper, let grave = grave(of: entity), !grave.keys.isEmpty else { return false }
-        return grave.keys.contains(Erasure.hash(entity, key: key, pepper))
+        guard let pepper, let tombstone = tombstone(of: entity), !tombstone.keys.isEmpty else { return false }
+        return tombstone.keys.contains(Erasure.hash(entity, key: key, pepper))
     }
 
     mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
         pepper = erasure.pepper
         var keys = erasure.keys
         // The id has been erased before, and was used again.
-        if let earlier = graves[Self.name(erasure.entity)] { keys += earlier.keys.filter { !keys.contains($0) } }
-        graves[Self.name(erasure.entity)] = ErasedEntry(revision: erasure.revision, keys: keys, index: index.rawValue)
+        if let earlier = byHash[Self.name(erasure.entity)] { keys += earlier.keys.filter { !keys.contains($0) } }
+        byHash[Self.name(erasure.entity)] = Tombstone(revision: erasure.revision, keys: keys, index: index.rawValue)
     }
 
     func page(from first: UInt64, count: Int) -> ErasurePage {
         // Hashes are evenly distributed, so a part of their range has a predictable size.
-        let (end, isLast) = first.addingReportingOverflow(UInt64.max / UInt64(graves.count / count + 1))
-        let found = graves.compactMap { name, grave in UInt64(name, radix: 16).map { (hash: $0, grave: grave) } }
-            .filter { $0.hash >= first && (isLast || $0.hash < end) }.sorted { $0.hash < $1.hash }
+        let (end, isLast) = first.addingReportingOverflow(UInt64.max / UInt64(byHash.count / count + 1))
+        let all = byHash.compactMap { name, value in UInt64(name, radix: 16).map { (hash: $0, tombstone: value) } }
+        let found = all.filter { $0.hash >= first && (isLast || $0.hash < end) }.sorted { $0.hash < $1.hash }
         return ErasurePage(
             pepper: pepper,
             erased: found.map {
                 ErasedEntity(
-                    entity: Self.name($0.hash), revision: $0.grave.revision, keys: $0.grave.keys.map(Self.name))
+                    entity: Self.name($0.hash), revision: $0.tombstone.revision, keys: $0.tombstone.keys.map(Self.name))
             },
             next: isLast ? nil : end)
     }
 
     /// The shard has forgotten the idempotency keys up to an entry.
     mutating func forgetKeys(through index: LogIndex) {
-        for (name, grave) in graves where !grave.keys.isEmpty && grave.index <= index.rawValue {
-            graves[name]!.keys = []
+        for (name, tombstone) in byHash where !tombstone.keys.isEmpty && tombstone.index <= index.rawValue {
+            byHash[name]!.keys = []
         }
     }
 
@@ -236,7 +236,7 @@ extension Erasure {
     }
 }
 
-/// What to erase from a replica's journal once it has a checkpoint behind the erasure.
+/// What to erase from a replica's journal once it has a checkpoint after the erasure.
 public struct Scrub: Hashable, Sendable {
     /// The entity's id, if this replica has it in memory; otherwise its rows are found by the hash.
     public var entity: [UInt8]?
@@ -262,7 +262,7 @@ public struct Scrub: Hashable, Sendable {
         self.entries = entries
     }
 
-    /// Whether rows of `entity` are concerned.
+    /// Whether `entity` is the erased one.
     public func isOf(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, pepper) == hash }
 }
 

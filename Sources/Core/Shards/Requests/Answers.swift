@@ -47,13 +47,13 @@ extension CommandResult {
 }
 
 extension CommandResult {
-    /// What is left of an answer about an erased entity. It counts for as many bytes as before, as a shard forgets
-    /// sessions by bytes.
+    /// What is left of an answer about an erased entity. It keeps its size, because sizes decide which sessions a shard
+    /// forgets.
     static func blank(bytes: Int, isRefusal: Bool) -> CommandResult {
         CommandResult(json: [UInt8](repeating: UInt8(ascii: " "), count: bytes), refusalMessage: isRefusal ? "" : nil)
     }
 
-    /// JSON never begins with a blank, and an answer is never empty.
+    /// Our JSON never begins with a space, and an answer is never empty.
     public var isBlank: Bool { json.first.map { $0 == UInt8(ascii: " ") } ?? true }
 
     var blanked: CommandResult { .blank(bytes: json.count + (refusalMessage?.utf8.count ?? 0), isRefusal: isRefusal) }
@@ -61,7 +61,7 @@ extension CommandResult {
 
 /// The recorded answer to a command, which every retry gets.
 public struct StoredReply: Hashable, Sendable {
-    /// The entry that holds what the command did.
+    /// The command's log entry.
     public var index: LogIndex
     public var term: Term
     /// The entity's revision after the command.

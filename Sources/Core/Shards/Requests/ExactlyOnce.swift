@@ -8,7 +8,7 @@ extension ShardMachine {
         /// There was none: decide.
         case none
         case answered(Submission)
-        /// Only the journal can tell whether the key was used.
+        /// Only the journal knows whether the key was used.
         case keyUnknown([UInt8])
     }
 
@@ -26,9 +26,9 @@ extension ShardMachine {
     /// Where a client continues after `.sessionExpired`.
     public var nextSessionEpoch: Int64 { sessions.nextEpoch }
 
-    /// Whether an unknown session may begin at this place: only at one that this shard has assigned and not forgotten.
+    /// Whether an unknown session may begin at this epoch: only at one that this shard has assigned and not forgotten.
     ///
-    /// Otherwise a session at an arbitrary high place would, once forgotten, make all clients below it look forgotten.
+    /// Otherwise a session at an arbitrary high epoch would, once forgotten, make all clients below it look forgotten.
     @inline(__always)
     private func mayBegin(_ epoch: Int64) -> Bool {
         guard epoch > sessions.forgottenOpened || settings.broken.contains(.executeExpiredSession) else { return false }
@@ -55,7 +55,7 @@ extension ShardMachine {
                         return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
                     }
                     guard request.isFromShard else { throw Self.erased }
-                    return .answered(.done(reply.ofErased))
+                    return .answered(.done(reply.ofErasedReceiver))
                 }
                 guard request.number >= session.acknowledgedBelow else { throw Self.acknowledged }
                 replies = session.replies.count
@@ -90,7 +90,7 @@ extension ShardMachine {
         if !settings.broken.contains(.decideRetryAgain), let pending = proposals.pending(key) {
             return .answered(.attach(try matching(pending.fingerprint, fingerprint, pending.index)))
         }
-        guard !graveyard.hasKey(key.key, of: key.entity) else { throw Self.erased }
+        guard !tombstones.hasKey(key.key, of: key.entity) else { throw Self.erased }
         let found = keys.lookup(key)
         if case .recorded(let reply) = found {
             return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
@@ -99,13 +99,13 @@ extension ShardMachine {
         return if case .unknown = found { .keyUnknown(key.key) } else { .none }
     }
 
-    /// Callers with idempotency keys cannot wait until there is room.
+    /// Reports when there will be room, as the request does not wait for it.
     private func tooManyKeys() -> Failure {
         let wait = keys.timeUntilRoom(at: clock.reading)
         return Failure(
             .overloaded,
             "the shard remembers \(keys.count) request ids, each for \(settings.memory.keysFor.milliseconds / 1_000) s at least, and has no room for more; "
-                + "nothing was done. Commands without a request id of their own are taken",
+                + "nothing was done. Commands without a request id of their own are accepted",
             retryAfterMilliseconds: max(50, wait.milliseconds))
     }
 
@@ -128,7 +128,7 @@ extension ShardMachine {
         "the shard has forgotten this session and does not know whether the request took effect before; "
             + "it was not executed now: go on in a new session")
     private static let acknowledged = Failure(
-        .alreadyAcknowledged, "the client has said that it had the answer to this request; it was not executed again")
+        .alreadyAcknowledged, "the client has acknowledged the answer to this request; it was not executed again")
     private static let tooManyReplies = Failure(
         .overloaded, "the client has too many unacknowledged requests; it must acknowledge some first",
         retryAfterMilliseconds: 100)
@@ -140,8 +140,8 @@ extension SessionRequest {
 }
 
 extension StoredReply {
-    /// The answer about an erased receiver says only whether it had accepted the message.
-    fileprivate var ofErased: StoredReply {
+    /// The answer about an erased receiver shows only whether it had accepted the message.
+    fileprivate var ofErasedReceiver: StoredReply {
         var reply = self
         reply.outcome = .null(refusalMessage: outcome.isRefusal ? "the receiver had refused it, and is erased" : nil)
         return reply

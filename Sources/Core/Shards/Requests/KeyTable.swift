@@ -107,7 +107,7 @@ struct KeyTable: Sendable {
     }
 
     /// The shard has reached `age`: forgets keys that are due.
-    mutating func grow(to age: ShardAge) {
+    mutating func advance(to age: ShardAge) {
         if !hasAge {
             // Keys with a recorded time of some owner's clock count as recorded now, so they are kept longer, never
             // shorter.
@@ -168,7 +168,7 @@ extension KeyTable {
         return saving
     }
 
-    /// The rows last taken are in the journal.
+    /// The rows from the last `takeChanges` are in the journal.
     mutating func changesWritten() {
         for row in saving {
             let key = Key(entity: row.entity, key: row.key)

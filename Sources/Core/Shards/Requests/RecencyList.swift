@@ -1,6 +1,6 @@
 /// Small integers in the order of their last use. Every operation takes constant time.
 ///
-/// A doubly linked list over positions of somebody's array.
+/// A doubly linked list over positions in another array.
 struct RecencyList: Sendable {
     private var links: [Link] = []
     /// The least recently used one; -1 if empty.

@@ -8,7 +8,7 @@ import HoldfastPrimitives
 /// as a new one.
 struct SessionTable: Sendable {
     private(set) var forgottenOpened: Int64
-    /// The highest place of any session; clients begin at 0.
+    /// The highest epoch of any session; clients begin at 0.
     private var newest: Int64
     private(set) var bytes = 0
     private let countMax: Int
@@ -35,7 +35,7 @@ struct SessionTable: Sendable {
         var highestNumber: UInt64 = 0
     }
 
-    /// What a reply and a session count for beside their bytes of JSON. Never change it, as it decides what is
+    /// The bytes charged for a reply and a session beside their JSON. Never change them, as they decide what is
     /// forgotten.
     static let replyOverhead = 64
     static let sessionOverhead = 128
@@ -61,7 +61,7 @@ struct SessionTable: Sendable {
 
     var count: Int { recency.count }
 
-    /// The place for a client whose session is unknown here: after all others.
+    /// The epoch for a client whose session is unknown here: above all others.
     var nextEpoch: Int64 {
         let (next, isPastEnd) = newest.addingReportingOverflow(1)
         return isPastEnd ? .max : next
@@ -129,7 +129,7 @@ struct SessionTable: Sendable {
         bytes -= session.bytes
         forgottenOpened = max(forgottenOpened, session.opened)
         removed.append(session.client)
-        // Frees the replies and takes the session out of `changed`.
+        // Frees the replies and removes the session from `changed`.
         sessions[position].replies = []
         sessions[position].isChanged = false
         free.append(position)
@@ -187,7 +187,7 @@ extension SessionTable.Session {
     func reply(to number: UInt64) -> StoredReply? {
         guard number <= highestNumber else { return nil }
         let found = replies.search(for: number)
-        return found.isTaken ? replies[found.offset].reply : nil
+        return found.isFound ? replies[found.offset].reply : nil
     }
 
     /// Drops the acknowledged replies and adds one. Returns by how many bytes the session grew.
@@ -211,7 +211,7 @@ extension SessionTable.Session {
         } else {
             let found = replies.search(for: number)
             // The first answer is kept.
-            if found.isTaken { return bytes - before }
+            if found.isFound { return bytes - before }
             replies.insert(NumberedReply(number: number, reply: reply), at: found.offset)
         }
         bytes += SessionTable.size(of: reply)
@@ -225,7 +225,7 @@ extension StoredReply {
 
 extension Deque<NumberedReply> {
     /// Where the reply to request `number` is or would be.
-    fileprivate func search(for number: UInt64) -> (offset: Int, isTaken: Bool) {
+    fileprivate func search(for number: UInt64) -> (offset: Int, isFound: Bool) {
         var low = 0
         var high = count
         while low < high {

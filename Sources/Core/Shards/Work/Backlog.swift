@@ -1,8 +1,8 @@
 import HoldfastEntities
 import HoldfastPrimitives
 
-/// Work of a shard that has a bound of its own and does not wait for other work: its messages to one kind, its effects
-/// for one handler, or its timers.
+/// A part of a shard's work with its own bound, independent of the others: its messages to one kind, its effects for
+/// one handler, or its timers.
 package struct WorkQueue: Hashable, Sendable, CustomStringConvertible {
     package var type: WorkType
     /// The receiving kind or the handler; empty for timers.

@@ -9,32 +9,32 @@ package import HoldfastPrimitives
 extension ShardMachine {
     /// This node owns the shard from now on.
     /// - Parameters:
-    ///   - lineage: a hash of the cluster's id. After a restore into another cluster, the shard skips numbers that it
-    ///     may have used after the backup, as receivers may remember them.
+    ///   - clusterHash: a hash of the cluster's id. After a restore into another cluster, the shard skips numbers that
+    ///     it may have used after the backup, as receivers may remember them.
     ///   - start: the first attempt of effects that are already there.
-    package mutating func beginWork(lineage: UInt64, effectsFrom start: Instant = .zero) {
+    package mutating func beginWork(lineage clusterHash: UInt64, effectsFrom start: Instant = .zero) {
         isWorking = true
         schedule = WorkSchedule(work, effectsFrom: start, isOrdered: !settings.broken.contains(.sendAllAtOnce))
-        if work.next > 1, work.lineage != lineage { notes.append(.lineage(lineage)) }
+        if work.next > 1, work.clusterHash != clusterHash { notes.append(.lineage(clusterHash)) }
     }
 
     /// Due items, each once until it is completed or given back.
     package mutating func takeWork(
-        at now: Instant, wall: WallTime, except holds: @autoclosure () -> SuspendedWork = SuspendedWork()
+        at now: Instant, wall: WallTime, except suspended: @autoclosure () -> SuspendedWork = SuspendedWork()
     ) -> [WorkItem] {
         guard isWorking, work.count > 0 else { return [] }
         clock.read(at: now, wall: wall)
-        return schedule!.take(from: work, at: now, clock.time, except: holds())
+        return schedule!.take(from: work, at: now, clock.time, except: suspended())
     }
 
-    /// The number of items of each type that ever existed.
+    /// A summary for each type of item that this replica has had.
     package mutating func workSummaries() -> [(type: WorkType, summary: WorkSummary)] {
         WorkType.allCases.compactMap { type in work.summary(of: type).map { (type, $0) } }
     }
 
-    /// Timers that the owner has not fired because they are held.
+    /// Timers that the owner has not fired because they are suspended.
     package var heldTimers: (count: Int, oldest: Int64)? {
-        guard let end = schedule?.holds.timersBefore?.milliseconds, let timers = work[.timers]?.waiting,
+        guard let end = schedule?.suspended.timersBefore?.milliseconds, let timers = work[.timers]?.waiting,
             let oldest = timers.first?.key.time, oldest < end
         else { return nil }
         return (timers.count(below: TimedItem(time: end)), oldest)

@@ -7,7 +7,7 @@ package import HoldfastPrimitives
 package struct SuspendedWork: Sendable {
     /// Handlers whose effects are paused.
     package var handlers: [String]
-    /// Timers that were due before this are held.
+    /// Timers that were due before this do not fire.
     package var timersBefore: WallTime?
 
     package init(handlers: [String] = [], timersBefore: WallTime? = nil) {
@@ -26,13 +26,13 @@ package struct FailedAttempts: Sendable {
 /// The order in which a shard's owner performs its work. Not replicated: each owner builds it from the table.
 struct WorkSchedule: Sendable {
     private var queues = [Progress(queue: .timers)]
-    /// Timers before this one were handed out or are held. The table has them in the order of their times.
+    /// Timers before this one were handed out or are suspended. The table has them in the order of their times.
     private var nextTimer = TimedItem(time: .min)
     /// For each sender and receiver or handler, only the first item is under way, so that they arrive in order.
     private var streams: [Stream: Deque<UInt64>] = [:]
     private var attempts: [UInt64: FailedAttempts] = [:]
     /// As of the last `take`.
-    private(set) var holds = SuspendedWork()
+    private(set) var suspended = SuspendedWork()
     /// For follow-ups that are being decided. The next owner sends the message again, and gets the same answer.
     var answers: [UInt64: WorkAnswer] = [:]
 
@@ -105,17 +105,17 @@ struct WorkSchedule: Sendable {
         if !attempts.isEmpty, attempts.removeValue(forKey: item.id) != nil { queues[queue].failures[item.id] = nil }
         answers[item.id] = nil
         guard let key = Stream(item), let stream = streams.index(forKey: key),
-            let place = streams.values[stream].firstIndex(of: item.id)
+            let offset = streams.values[stream].firstIndex(of: item.id)
         else { return }
         if streams.values[stream].count == 1 {
             streams.remove(at: stream)
         } else {
-            streams.values[stream].remove(at: place)
-            if place == 0 { queues[queue].ready.insert(TimedItem(time: .min, id: streams.values[stream][0])) }
+            streams.values[stream].remove(at: offset)
+            if offset == 0 { queues[queue].ready.insert(TimedItem(time: .min, id: streams.values[stream][0])) }
         }
     }
 
-    /// The attempt failed: it is repeated after a pause that doubles.
+    /// The attempt failed: it is repeated after `pause`.
     mutating func giveBack(_ item: WorkItem, because reason: String, at now: Instant, pause: Span) {
         let (queue, count) = (position(of: item), attempts(of: item.id).count + 1)
         guard queues[queue].busy.remove(item.id) != nil else { return }
@@ -131,14 +131,16 @@ struct WorkSchedule: Sendable {
         isPaused(queue) ? nil : queues.first { $0.queue == queue }?.failures.first?.value
     }
 
-    private func isPaused(_ queue: WorkQueue) -> Bool { queue.type == .effect && holds.handlers.contains(queue.target) }
+    private func isPaused(_ queue: WorkQueue) -> Bool {
+        queue.type == .effect && suspended.handlers.contains(queue.target)
+    }
 
-    /// Due items; marks them as under way.
-    mutating func take(from table: WorkTable, at now: Instant, _ wall: WallTime, except holds: SuspendedWork)
+    /// Returns the due items, which are under way from now on.
+    mutating func take(from table: WorkTable, at now: Instant, _ wall: WallTime, except suspended: SuspendedWork)
         -> [WorkItem]
     {
-        if holds.timersBefore != self.holds.timersBefore { nextTimer = TimedItem(time: .min) }
-        self.holds = holds
+        if suspended.timersBefore != self.suspended.timersBefore { nextTimer = TimedItem(time: .min) }
+        self.suspended = suspended
         var result = takeTimers(from: table, at: wall)
         for queue in queues.indices where !isPaused(queues[queue].queue) {
             while queues[queue].busy.count < Self.busyMax, let first = queues[queue].ready.min,
@@ -155,7 +157,7 @@ struct WorkSchedule: Sendable {
     private mutating func takeTimers(from table: WorkTable, at wall: WallTime) -> [WorkItem] {
         guard let timers = table[.timers]?.waiting else { return [] }
         var result: [WorkItem] = []
-        let start = max(nextTimer, TimedItem(time: holds.timersBefore?.milliseconds ?? .min))
+        let start = max(nextTimer, TimedItem(time: suspended.timersBefore?.milliseconds ?? .min))
         for (timer, _) in timers.elements(from: start) {
             nextTimer = timer
             guard timer.time <= wall.milliseconds, queues[0].busy.count < Self.busyMax else { break }

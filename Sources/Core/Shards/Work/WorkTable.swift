@@ -111,7 +111,6 @@ struct TimerKey: Hashable, Comparable, Sendable {
 }
 
 extension TimerKey {
-
     /// The key of a timer that is set or cancelled; nil for other actions.
     init?(_ action: Action, of entity: [UInt8]) {
         switch action {
@@ -171,7 +170,7 @@ struct WorkTable: Sendable {
     /// The next item's number.
     private(set) var next: UInt64
     /// A hash of the id of the cluster that assigned the newest numbers; 0 before the first.
-    private(set) var lineage: UInt64
+    private(set) var clusterHash: UInt64
     /// A program has few, so they are searched one by one.
     private(set) var queues: [QueuedItems] = []
     private var timersByName = SortedMap<TimerKey, UInt64>()
@@ -213,7 +212,7 @@ struct WorkTable: Sendable {
             throw MalformedBytes(
                 "the checkpoint has \(rows.count) of its \(stored.rows ?? 0) messages, timers and effects")
         }
-        (next, lineage) = (stored.next, stored.lineage)
+        (next, clusterHash) = (stored.next, stored.clusterHash)
         // A key with equal halves would give every entity the same hash.
         self.pepper = pepper ?? UniqueID(high: 0, low: 1)
         for item in (stored.items + rows).sorted(by: { $0.id < $1.id }) { insert(item) }
@@ -223,13 +222,15 @@ struct WorkTable: Sendable {
     /// Adds the rows that changed since the last call to a checkpoint.
     /// - Parameter allowsRows: false while a member may run release 0.2, which reads all items from the meta value.
     mutating func store(in checkpoint: inout ShardCheckpoint, allowsRows: Bool) -> StoredWork {
-        guard allowsRows || storedBelow > 0 else { return StoredWork(next: next, lineage: lineage, items: items()) }
+        guard allowsRows || storedBelow > 0 else {
+            return StoredWork(next: next, clusterHash: clusterHash, items: items())
+        }
         for id in outdated.sorted() {
             if let item = self[id] { checkpoint.work.append(item) } else { checkpoint.workRemoved.append(id) }
         }
         checkpoint.work += items(from: storedBelow)
         (storedBelow, outdated) = (next, [])
-        return StoredWork(next: next, lineage: lineage, rows: count)
+        return StoredWork(next: next, clusterHash: clusterHash, rows: count)
     }
 
     // MARK: Reading
@@ -345,8 +346,8 @@ struct WorkTable: Sendable {
                 guard let item = self[number] else { continue }
                 remove(item)
                 ended(item)
-            case .lineage(let lineage):
-                self.lineage = lineage
+            case .lineage(let hash):
+                clusterHash = hash
                 next &+= 1 << 32
             case .erase, .quarantine, .release: break
             }
@@ -359,7 +360,7 @@ struct WorkTable: Sendable {
     /// Skips the numbers that entries lost in a recovery may have used, as receivers remember them.
     mutating func begin(epoch: UInt64) { next = max(next, epoch << 40) }
 
-    /// Removes the items of an erased entity.
+    /// Removes and returns the items of an erased entity.
     /// - Complexity: linear in all items for a shard's first erasure, which sets the key of the hashes.
     mutating func removeAll(of erasure: Erasure) -> [WorkItem] {
         if pepper != erasure.pepper {
@@ -371,7 +372,7 @@ struct WorkTable: Sendable {
         return erased
     }
 
-    /// The next time of a repeating timer: missed runs are done once, and the rhythm stays the same.
+    /// The next time of a repeating timer: missed runs fire once, and the phase stays the same.
     private func rearmed(_ item: WorkItem, at now: WallTime) -> WorkItem? {
         guard case .timer(let order) = item.order, let every = order.every, every > 0, let due = item.due else {
             return nil
@@ -409,8 +410,8 @@ struct WorkTable: Sendable {
             // It is nearly always the first.
             if queues[queue].channels[slot].first == item.id {
                 queues[queue].channels[slot].removeFirst()
-            } else if let place = queues[queue].channels[slot].firstIndex(of: item.id) {
-                queues[queue].channels[slot].remove(at: place)
+            } else if let offset = queues[queue].channels[slot].firstIndex(of: item.id) {
+                queues[queue].channels[slot].remove(at: offset)
             }
         case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = nil
         default: break
@@ -463,10 +464,10 @@ package struct WorkSummary: Hashable, Sendable {
     package var oldest: WallTime?
 }
 
-/// What a checkpoint's meta value says about the shard's work.
+/// The shard's work in a checkpoint's meta value.
 struct StoredWork: Sendable {
     var next: UInt64 = 1
-    var lineage: UInt64 = 0
+    var clusterHash: UInt64 = 0
     /// All items, below format floor 3.
     var items: [WorkItem] = []
     /// From floor 3 on: the number of items in the journal's table, so that a missing row is noticed.
