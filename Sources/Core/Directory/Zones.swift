@@ -23,7 +23,7 @@ extension DirectoryState {
 
     /// Why the cluster would not survive the loss of a zone, and what to do; nil if it would, or has no zones.
     package var zoneWarning: String? {
-        let present = members.filter { $0.status == .up || $0.status == .down }
+        let present = members.filter(\.status.isActive)
         let names = Set(present.compactMap { $0.zone?.name }).sorted()
         guard !names.isEmpty else { return nil }
         if let member = present.first(where: { $0.zone == nil }) {
@@ -61,7 +61,7 @@ struct ZoneMap {
         }
     }
 
-    /// The fewest replicas that one zone must take if `count` of `nodes` get one each.
+    /// The fewest replicas that one zone must have if `count` of `nodes` get one each.
     func quota(for count: Int, among nodes: [NodeID]) -> Int {
         var quota = 1
         while limit(nodes, to: quota).count < min(count, nodes.count) { quota += 1 }

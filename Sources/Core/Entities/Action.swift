@@ -19,11 +19,11 @@ package enum Action: Hashable, Sendable {
     case done([UInt64])
     /// The item waits for an operator.
     case park(Parked)
-    /// An operator has it tried again.
+    /// An operator retries the item.
     case retry(UInt64)
-    /// An operator has dropped it.
+    /// An operator drops the item.
     case drop(UInt64)
-    /// The shard was restored into another cluster: skips numbers that it may have used after the backup.
+    /// The shard was restored into the cluster whose id has this hash: skips numbers that were used after the backup.
     case lineage(UInt64)
     /// Erases an entity.
     case erase(Erasure)
@@ -150,7 +150,7 @@ extension Action {
     }
 }
 
-/// A part of a shard's open work that its owner finds without a look at all timers.
+/// A part of a shard's open work that its owner finds without scanning all timers.
 package enum WorkFilter: Hashable, Sendable {
     /// Messages, effects and parked timers.
     case outbox
@@ -217,16 +217,14 @@ extension Action: Codable {
     }
 }
 
-// Replicas read every entry that has actions, and checkpoints store the open ones. So frequent actions skip the
-// containers of `Codable`, which take most of the time. A test checks that both ways give the same bytes.
+// Replicas read every entry that has actions, and checkpoints store the open ones. So they skip the slow containers of
+// `Codable`. A test checks that both ways give the same bytes.
 
 extension Action {
     /// Actions as an entry stores them: a JSON array with the same bytes as from `JSON.encode`.
     package static func json(of actions: [Action]) throws(JSONError) -> [UInt8] {
         // The limit is lower than a document's, as programs of release 0.2 read no more.
-        guard actions.allSatisfy({ $0.isFrequent && !$0.isDeep }) else {
-            return try JSON.encode(actions, depth: JSON.depthMax)
-        }
+        if actions.contains(where: \.isDeep) { return try JSON.encode(actions, depth: JSON.depthMax) }
         return JSON.array(actions) { json, action in json.object { action.write(to: &$0) } }
     }
 
@@ -256,14 +254,6 @@ extension Action {
             }
     }
 
-    /// Whether `write` supports it: new work, and its completion.
-    private var isFrequent: Bool {
-        switch self {
-        case .tell, .timer, .cancel, .perform, .done: true
-        case .park, .retry, .drop, .lineage, .erase, .quarantine, .release: false
-        }
-    }
-
     /// Whether it may be nested too deeply for an entry; `JSON.encode` then checks exactly.
     private var isDeep: Bool {
         func isDeep(_ payload: JSONText?) -> Bool { payload?.isDeeper(than: JSON.depthMax - 4) ?? false }
@@ -284,8 +274,13 @@ extension Action {
         case .cancel(let name): json.member("cancel", name)
         case .perform(let order): json.object("perform") { order.write(to: &$0) }
         case .done(let numbers): json.array("done", numbers) { $0.value($1) }
-        case .park, .retry, .drop, .lineage, .erase, .quarantine, .release:
-            preconditionFailure("\(self) is written by `Codable` alone")
+        case .park(let parked): json.member("park", parked)
+        case .retry(let number): json.member("retry", number)
+        case .drop(let number): json.member("drop", number)
+        case .lineage(let hash): json.member("lineage", hash)
+        case .erase(let erasure): json.member("erase", erasure)
+        case .quarantine(let entity): json.member("quarantine", entity)
+        case .release(let entity): json.member("release", entity)
         }
     }
 }

@@ -15,30 +15,23 @@ public enum JSON {
     /// Encodes `value`, compact, members in the order in which its `encode(to:)` wrote them.
     ///
     /// A `Dictionary` is sorted by the bytes of its keys, a `Set` by the bytes of its encoded elements: their own order
-    /// differs from process to process. (Seen where a property or element has that type, or a type's whole value is
-    /// one; a `set.encode(to: encoder)` by hand stays unsorted.) `[UInt8]` is an array of numbers. Floating-point
-    /// numbers are the shortest text that reads back as the same number. A value that writes nothing is `{}`.
+    /// differs from process to process. A direct call of `set.encode(to: encoder)` stays unsorted. `[UInt8]` is an
+    /// array of numbers. Floating-point numbers are the shortest text that reads back as the same number. A value that
+    /// writes nothing is `{}`.
     /// Foundation's `Date`, `Data`, `Decimal` and `URL` are texts.
     /// - Throws: `.notANumber` for NaN and the infinities; `.tooDeep` beyond `depth`; `.duplicateKey` for a dictionary
     ///   of which two keys have one text; `.invalidValue` for what the value's own `encode(to:)` throws.
     /// - Note: a type that writes one key twice by hand makes text that `decode` refuses.
-    public static func encode(_ value: some Encodable, as form: Form = .text, depth: Int = documentDepthMax)
-        throws(JSONError) -> [UInt8]
-    {
-        try encode(value, reserving: 64, as: form, depth: depth)
-    }
-
-    /// Encodes `value` into an array that has room for `capacity` bytes from the start.
     public static func encode(
-        _ value: some Encodable, reserving capacity: Int, as form: Form = .text, depth: Int = documentDepthMax
+        _ value: some Encodable, reserving capacity: Int = 64, as form: Form = .text, depth: Int = documentDepthMax
     ) throws(JSONError) -> [UInt8] {
         try JSONOutput(reserving: capacity, form: form, depthMax: depth).finish(with: value)
     }
 
     /// Decodes one value from the whole of `bytes`. Members that `Value` does not ask for are checked and ignored.
     /// - Parameter isWhole: such members are refused instead, at any depth.
-    /// - Throws: `.malformed` and its kin for bytes that are not JSON; the others for JSON that is not a `Value`. The
-    ///   message names the place.
+    /// - Throws: `.malformed`, `.duplicateKey`, `.tooDeep` or `.tooLarge` for bytes that are not JSON; the others for
+    ///   JSON that is not a `Value`. The message names the path.
     public static func decode<Value: Decodable>(
         _: Value.Type = Value.self, from bytes: [UInt8], isWhole: Bool = false, depth: Int = documentDepthMax
     ) throws(JSONError) -> Value {
@@ -58,9 +51,7 @@ public enum JSON {
     public static func validate(_ bytes: [UInt8]) throws(JSONError) {
         _ = try Document(bytes)
     }
-}
 
-extension JSON {
     /// One spelling for equal values: no white space, members sorted by the bytes of their keys, one form for each
     /// number and string.
     ///
@@ -89,20 +80,13 @@ extension Document {
         case .string, .escapedString: output.appendJSON(text(at: index))
         case .array:
             output.append(ASCII.openBracket)
-            var element = index + 1
-            while element < Int(token.next) {
+            for element in children(of: index) {
                 if element > index + 1 { output.append(ASCII.comma) }
                 appendCanonical(element, to: &output)
-                element = Int(tokens[element].next)
             }
             output.append(ASCII.closeBracket)
         case .object:
-            var members: [(key: [UInt8], index: Int)] = []
-            var key = index + 1
-            while key < Int(token.next) {
-                members.append((Array(text(at: key).utf8), key))
-                key = Int(tokens[key + 1].next)
-            }
+            var members = children(of: index).map { (key: Array(text(at: $0).utf8), index: $0) }
             members.sort { $0.key.lexicographicallyPrecedes($1.key) }
             output.append(ASCII.openBrace)
             for (position, member) in members.enumerated() {
@@ -136,22 +120,22 @@ extension JSON {
         var isText = members.map { _ in true }
         while true {
             var bytes = [ASCII.openBrace]
-            var places: [Int] = []
+            var starts: [Int] = []
             for (offset, member) in members.enumerated() {
                 guard let text = member.value.string else {
                     throw JSONError(.typeMismatch, "expected a text", path: member.key)
                 }
                 if offset > 0 { bytes.append(ASCII.comma) }
                 bytes += JSONValue.string(member.key).serialized() + [ASCII.colon]
-                places.append(bytes.count)
+                starts.append(bytes.count)
                 bytes += isText[offset] ? JSONValue.string(text).serialized() : Array(text.utf8)
             }
             bytes.append(ASCII.closeBrace)
             do throws(JSONError) {
                 return try decode(bytes)
             } catch {
-                // The error names a place where the type does not want a string.
-                guard let place = error.offset, let wrong = places.firstIndex(of: place), isText[wrong],
+                // If the error points at a string, the type wants another value there.
+                guard let offset = error.offset, let wrong = starts.firstIndex(of: offset), isText[wrong],
                     let text = members[wrong].value.string,
                     (try? JSON.validate(Array(text.utf8))) != nil
                 else {

@@ -141,11 +141,11 @@ extension EnumDeclSyntax {
             }
             for element in line.elements {
                 var values: [(String, Coded)] = []
-                for (place, parameter) in (element.parameterClause?.parameters ?? []).enumerated() {
+                for (position, parameter) in (element.parameterClause?.parameters ?? []).enumerated() {
                     guard parameter.defaultValue == nil else { return nil }
                     let label = parameter.firstName.flatMap { $0.name == "_" ? nil : $0.name }
                     values.append(
-                        (label.map { "\($0): " } ?? "", Coded(key: label ?? "_\(place)", type: parameter.type)))
+                        (label.map { "\($0): " } ?? "", Coded(key: label ?? "_\(position)", type: parameter.type)))
                 }
                 cases.append(CodedCase(name: element.name.name, values: values))
             }
@@ -169,7 +169,7 @@ extension StructDeclSyntax {
                 let isConstant = variable.bindingSpecifier.text == "let" && binding.initializer != nil
                 let isLazy = variable.modifiers.contains { $0.name.text == "lazy" }
                 let isWrapped = variable.attributes.contains { element in
-                    element.as(AttributeSyntax.self).map { !["Query"].contains($0.attributeName.text) } ?? true
+                    element.as(AttributeSyntax.self).map { $0.attributeName.text != "Query" } ?? true
                 }
                 guard !isConstant, !isLazy, !isWrapped, binding.pattern.is(IdentifierPatternSyntax.self) else {
                     return nil
@@ -186,8 +186,8 @@ extension StructDeclSyntax {
 extension VariableDeclSyntax {
     /// `var a, b: Int` has one type for both.
     fileprivate func sharedType(after binding: PatternBindingSyntax) -> TypeSyntax? {
-        guard binding.initializer == nil, let place = bindings.firstIndex(of: binding) else { return nil }
-        return bindings[place...].first { $0.typeAnnotation != nil }?.typeAnnotation?.type
+        guard binding.initializer == nil, let position = bindings.firstIndex(of: binding) else { return nil }
+        return bindings[position...].first { $0.typeAnnotation != nil }?.typeAnnotation?.type
     }
 }
 

@@ -32,7 +32,7 @@ public struct JSONReader {
         try requireObject()
         let key = index + 1
         guard document.hasOneMember(index) else { throw document.notOneCase(at: index) }
-        document.take(key)
+        document.markRead(key)
         return (document.text(at: key), JSONReader(document, key + 1))
     }
 
@@ -40,16 +40,12 @@ public struct JSONReader {
     /// - Throws: if this is not an array.
     package func forEachElement(_ body: (JSONReader) throws -> Void) throws {
         guard document.tokens[index].kind == .array else { throw document.mismatch([Any].self, "an array", at: index) }
-        var element = index + 1
-        while element < Int(document.tokens[index].next) {
-            try body(JSONReader(document, element))
-            element = Int(document.tokens[element].next)
-        }
+        for element in document.children(of: index) { try body(JSONReader(document, element)) }
     }
 
     /// The value's JSON text.
     package func text() -> JSONText {
-        document.take(index)
+        document.markRead(index)
         let span = document.span(of: index)
         return JSONText(
             checked: document.bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[span])) })
@@ -57,7 +53,7 @@ public struct JSONReader {
 
     /// The value, of any type.
     func any() throws -> JSONValue {
-        document.take(index)
+        document.markRead(index)
         return try document.value(at: index)
     }
 

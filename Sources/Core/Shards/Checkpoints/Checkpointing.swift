@@ -2,7 +2,7 @@ import HoldfastJSON
 public import HoldfastPrimitives
 
 extension ShardMachine {
-    /// Whether so much has changed, or a rebuild waits. `mutating`, so that a tick does not copy the machine.
+    /// Whether the changes reach either limit, or a rebuild waits. `mutating`, so that a tick copies nothing.
     package mutating func needsCheckpoint(entries: Int, entities count: Int) -> Bool {
         dirtyEntries >= entries || entities.changed.count >= count || (!rebuildsWanted.isEmpty && wantsCheckpoint)
     }
@@ -27,12 +27,11 @@ extension ShardMachine {
             settings.broken.contains(.forgetWork)
             ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.third)
         result.rest = ShardMeta(
-            keys: keys, clock: clock, work: stored, version: version,
-            graveyard: graveyard, quarantines: quarantines)
-        result.rest?.forms = forms
+            buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
+            version: version, forms: forms, tombstones: tombstones, quarantines: quarantines)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
-        let taken = channels.takeChanges().rows
-        if !settings.broken.contains(.forgetLanes) { result.sessions += taken }
+        let channelRows = channels.takeChanges().rows
+        if !settings.broken.contains(.forgetLanes) { result.sessions += channelRows }
         result.keys = keys.takeChanges()
         result.scrubs = scrubs
         scrubs = []
@@ -63,9 +62,7 @@ extension ShardMachine {
         guard var underWay = checkpoint, !underWay.isMade, underWay.missing > 0 else { return [] }
         checkpoint = nil
         defer { checkpoint = underWay }
-        var requests = underWay.rebuilds.map {
-            load(of: $0, isRebuild: true)
-        }
+        var requests = underWay.rebuilds.map { load(of: $0, isRebuild: true) }
         underWay.rebuilds = []
         while requests.count < limit, underWay.nextLoad < underWay.entities.count {
             let captured = underWay.entities[underWay.nextLoad]
@@ -122,6 +119,12 @@ struct CheckpointUnderWay: Sendable {
     var hasMigratedStates = false
     var isMade = false
 
+    /// Supplies the content that one of `entities` was missing.
+    mutating func fill(_ offset: Int, with content: EntityRow.Content?) {
+        entities[offset].content = content
+        missing -= 1
+    }
+
     struct Captured: Sendable {
         /// Its index in the entity table.
         var position: Int
@@ -169,42 +172,30 @@ struct ShardMeta: Sendable {
     /// As `ShardMachine.version`.
     var version: UInt32 = 1
     var forms = ShardForms()
-    var graveyard = ErasureTable()
+    var tombstones = TombstoneTable()
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<String> = []
 
-    init(
-        keys: KeyTable, clock: ShardClock, work: StoredWork, version: UInt32, graveyard: ErasureTable,
-        quarantines: Set<String>
-    ) {
-        self.graveyard = graveyard
-        self.quarantines = quarantines
-        self.work = work
-        self.version = version
-        buckets = Array(keys.buckets)
-        newestKey = keys.newest
-        age = clock.age
-        now = clock.now
-    }
+}
 
+extension ShardMeta {
     init(json: [UInt8]) throws(MalformedBytes) {
         if json.isEmpty { return }
         do throws(JSONError) {
-            let form = try JSON.decode(Form.self, from: json)
-            newestKey = form.newestKey
-            age = form.age.map(ShardAge.init)
-            now = WallTime(milliseconds: form.now ?? 0)
+            let stored = try JSON.decode(Stored.self, from: json)
+            newestKey = stored.newestKey
+            age = stored.age.map(ShardAge.init)
+            now = WallTime(milliseconds: stored.now ?? 0)
             work = StoredWork(
-                next: form.nextWork ?? 1, lineage: form.lineage ?? 0, items: try form.work.map(WorkItem.list) ?? [],
-                rows: form.workRows)
-            version = form.version ?? 1
-            forms = form.forms ?? ShardForms()
-            graveyard = form.graveyard ?? ErasureTable()
-            graveyard.hasBlanks = form.hasBlanks ?? false
-            quarantines = Set(form.quarantines ?? [])
-            buckets = form.keyBuckets.map {
-                KeyTable.Bucket(through: LogIndex($0.through), count: $0.count, newest: $0.newest)
-            }
+                next: stored.nextWork ?? 1, clusterHash: stored.lineage ?? 0,
+                items: try stored.work.map(WorkItem.list) ?? [],
+                rows: stored.workRows)
+            version = stored.version ?? 1
+            forms = stored.forms ?? ShardForms()
+            tombstones = stored.graveyard ?? TombstoneTable()
+            tombstones.hasBlanks = stored.hasBlanks ?? false
+            quarantines = Set(stored.quarantines ?? [])
+            buckets = stored.keyBuckets
         } catch {
             throw MalformedBytes("the checkpoint's meta value cannot be read: \(error)")
         }
@@ -215,23 +206,21 @@ struct ShardMeta: Sendable {
 
     /// - Complexity: below format floor 3, linear in open work items: do not call it on the node's loop.
     func json() -> [UInt8] {
-        var form = Form(
-            newestKey: newestKey,
-            keyBuckets: buckets.map { Form.Bucket(through: $0.through.rawValue, count: $0.count, newest: $0.newest) },
-            age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
-        if version > 1 { form.version = version }
-        if forms.newest != nil { form.forms = forms }
-        if !graveyard.isEmpty { form.graveyard = graveyard }
-        if graveyard.hasBlanks { form.hasBlanks = true }
-        if !quarantines.isEmpty { form.quarantines = quarantines.sorted() }
+        var stored = Stored(
+            newestKey: newestKey, keyBuckets: buckets, age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
+        if version > 1 { stored.version = version }
+        if forms.newest != nil { stored.forms = forms }
+        if !tombstones.isEmpty { stored.graveyard = tombstones }
+        if tombstones.hasBlanks { stored.hasBlanks = true }
+        if !quarantines.isEmpty { stored.quarantines = quarantines.sorted() }
         if work.next > 1 {
-            if work.rows == nil { form.work = WorkItem.json(of: work.items) }
-            form.workRows = work.rows
-            form.nextWork = work.next
-            form.lineage = work.lineage
+            if work.rows == nil { stored.work = WorkItem.json(of: work.items) }
+            stored.workRows = work.rows
+            stored.nextWork = work.next
+            stored.lineage = work.clusterHash
         }
         do throws(JSONError) {
-            return try JSON.encode(form)
+            return try JSON.encode(stored)
         } catch {
             preconditionFailure("integers have JSON, but: \(error)")
         }
@@ -239,9 +228,9 @@ struct ShardMeta: Sendable {
 
     private static let bucketCountMax = 1 << 32
 
-    private struct Form: Codable {
+    private struct Stored: Codable {
         var newestKey: Int64
-        var keyBuckets: [Bucket]
+        var keyBuckets: [KeyTable.Bucket]
         /// Written from format 2 on.
         var age: Int64?
         var now: Int64?
@@ -254,15 +243,10 @@ struct ShardMeta: Sendable {
         /// Written from format 3 on.
         var forms: ShardForms?
         /// Written once an entity was erased.
-        var graveyard: ErasureTable?
+        var graveyard: TombstoneTable?
         /// Concerns this replica only.
         var hasBlanks: Bool?
         var quarantines: [String]?
 
-        struct Bucket: Codable {
-            var through: UInt64
-            var count: Int
-            var newest: Int64
-        }
     }
 }

@@ -15,9 +15,13 @@ public struct CommandResult: Hashable, Sendable {
 
     public var isRefusal: Bool { refusalMessage != nil }
 
+    /// An answer whose reply or refusal is `null`.
+    static func null(refusalMessage: String? = nil) -> CommandResult {
+        CommandResult(json: Array("null".utf8), refusalMessage: refusalMessage)
+    }
+
     /// Recorded for a command that crashes the process that decides it.
-    static let fatal = CommandResult(
-        json: Array("null".utf8),
+    static let fatal = null(
         refusalMessage:
             "the program's code ends the process when it decides this command; the command was not executed and will not be under "
             + "this request id. Fix the entity's decide, or send another command.")
@@ -43,13 +47,13 @@ extension CommandResult {
 }
 
 extension CommandResult {
-    /// What is left of an answer about an erased entity. It counts for as many bytes as before, as a shard forgets
-    /// sessions by bytes.
+    /// What is left of an answer about an erased entity. It keeps its size, because sizes decide which sessions a shard
+    /// forgets.
     static func blank(bytes: Int, isRefusal: Bool) -> CommandResult {
         CommandResult(json: [UInt8](repeating: UInt8(ascii: " "), count: bytes), refusalMessage: isRefusal ? "" : nil)
     }
 
-    /// JSON never begins with a blank, and an answer is never empty.
+    /// Our JSON never begins with a space, and an answer is never empty.
     public var isBlank: Bool { json.first.map { $0 == UInt8(ascii: " ") } ?? true }
 
     var blanked: CommandResult { .blank(bytes: json.count + (refusalMessage?.utf8.count ?? 0), isRefusal: isRefusal) }
@@ -57,7 +61,7 @@ extension CommandResult {
 
 /// The recorded answer to a command, which every retry gets.
 public struct StoredReply: Hashable, Sendable {
-    /// The entry that holds what the command did.
+    /// The command's log entry.
     public var index: LogIndex
     public var term: Term
     /// The entity's revision after the command.
@@ -81,10 +85,6 @@ public struct Answer: Hashable, Sendable {
     /// The entity's revision that it was decided on.
     public var revision: UInt64
 
-    public init(outcome: CommandResult, revision: UInt64) {
-        self.outcome = outcome
-        self.revision = revision
-    }
 }
 
 /// A leader's decision on its way into the log.
@@ -138,10 +138,6 @@ public struct ReadAnswer: Hashable, Sendable {
     public var json: [UInt8]
     public var revision: UInt64
 
-    public init(json: [UInt8], revision: UInt64) {
-        self.json = json
-        self.revision = revision
-    }
 }
 
 /// Which state a query sees.
@@ -157,8 +153,4 @@ public struct Applied: Hashable, Sendable {
     public var entity: [UInt8]
     public var reply: StoredReply
 
-    public init(entity: [UInt8], reply: StoredReply) {
-        self.entity = entity
-        self.reply = reply
-    }
 }
