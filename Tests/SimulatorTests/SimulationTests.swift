@@ -37,7 +37,7 @@ import Testing
     @Test func `whether a fault is on, when it strikes and what it draws depend on no other fault`() {
         var seen: Set<SimulatedFault> = []
         for seed in 1...50 as ClosedRange<UInt64> {
-            for load in [Scenario.Load.counters, .twoVersions] {
+            for load in [Scenario.Load.counters, .purses] {
                 let together = Scenario(seed: seed, load: load).faults
                 #expect(Set(together.map(\.generator)).count == together.count)
                 for planned in together {

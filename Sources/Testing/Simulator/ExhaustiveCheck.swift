@@ -19,7 +19,7 @@ public struct ExhaustiveBounds: Sendable {
 }
 
 /// Visits every state of a small group within limits, breadth first: three nodes, a few commands, a crash at any point,
-/// a network cut at any point.
+/// a partition at any point.
 ///
 /// Begins when node 1 has just been elected. Uses the production core; states that continue in the same way are visited
 /// once.
@@ -64,9 +64,9 @@ public struct ExhaustiveCheck: Sendable {
         _ world: SmallWorld, _ path: [String], _ step: SmallWorld.Transition, _ known: inout Set<UInt64>,
         _ next: inout [(world: SmallWorld, path: [String])]
     ) {
-        for losesWrites in world.crashesLeft > 0 && step.isRun ? [false, true] : [false] {
+        for losesWrites in world.crashesLeft > 0 && step.runsCode ? [false, true] : [false] {
             var successor = world
-            successor.take(step, losesWrites: losesWrites)
+            successor.perform(step, losesWrites: losesWrites)
             steps += 1
             let route = path + ["\(step)\(losesWrites ? ", and dies in it" : "")"]
             if let problem = successor.problem, violation == nil {
@@ -83,10 +83,10 @@ public struct ExhaustiveCheck: Sendable {
     private static func elected(_ bounds: ExhaustiveBounds) -> SmallWorld {
         var world = SmallWorld(bounds)
         let timeouts = world.timeoutsLeft
-        world.take(.timeout(0), losesWrites: false)
+        world.perform(.timeout(0), losesWrites: false)
         while world.nodes[0].raft.role != .leader {
             guard let envelope = world.envelopes.first(where: { $0.from != 2 && $0.to != 2 }) else { return world }
-            world.take(.deliver(envelope), losesWrites: false)
+            world.perform(.deliver(envelope), losesWrites: false)
         }
         world.timeoutsLeft = timeouts
         return world
@@ -95,7 +95,7 @@ public struct ExhaustiveCheck: Sendable {
 
 extension SmallWorld.Transition {
     /// Whether a node's code runs in it.
-    var isRun: Bool {
+    var runsCode: Bool {
         switch self {
         case .deliver, .timeout, .command: true
         case .crash, .cut, .heal: false
@@ -128,11 +128,11 @@ struct SmallWorld {
     var nodes: [Node]
     /// Messages on their way, without order or duplicates.
     var envelopes: [Envelope] = []
-    /// The node that is cut off.
-    var cutOff: Int?
+    /// The node that a partition separates from the others.
+    var isolated: Int?
     var commandsLeft: Int
     var crashesLeft: Int
-    var cutsLeft: Int
+    var partitionsLeft: Int
     var timeoutsLeft: Int
     /// The checksums of all committed entries, in order.
     var committed: [UInt64] = []
@@ -144,7 +144,7 @@ struct SmallWorld {
     init(_ bounds: ExhaustiveBounds) {
         commandsLeft = bounds.commands
         crashesLeft = bounds.crashes
-        cutsLeft = bounds.cuts
+        partitionsLeft = bounds.cuts
         timeoutsLeft = bounds.timeouts
         nodes = (0..<Self.size).map { Node(raft: Self.start($0, .newborn(Self.configuration), bounds.settings)) }
     }
@@ -154,8 +154,7 @@ struct SmallWorld {
     private static func start(_ number: Int, _ restored: RestoredLog, _ settings: RaftSettings) -> RaftGroup {
         RaftGroup(
             group: group, node: NodeID(UInt32(number + 1)), restored: restored, settings: settings,
-            seed: UInt64(number + 1),
-            now: .zero)
+            seed: UInt64(number + 1), now: .zero)
     }
 
     // MARK: Steps
@@ -173,26 +172,26 @@ struct SmallWorld {
 
     /// All possible next steps.
     func steps() -> [Transition] {
-        var steps: [Transition] = envelopes.filter { $0.from != cutOff && $0.to != cutOff }.map(Transition.deliver)
+        var steps: [Transition] = envelopes.filter { $0.from != isolated && $0.to != isolated }.map(Transition.deliver)
         for number in nodes.indices {
             let raft = nodes[number].raft
             if timeoutsLeft > 0, raft.deadline != .distantFuture { steps.append(.timeout(number)) }
             if commandsLeft > 0, raft.role == .leader { steps.append(.command(number)) }
             if crashesLeft > 0 { steps.append(.crash(number)) }
-            if cutsLeft > 0, cutOff == nil { steps.append(.cut(number)) }
+            if partitionsLeft > 0, isolated == nil { steps.append(.cut(number)) }
         }
-        if cutOff != nil { steps.append(.heal) }
+        if isolated != nil { steps.append(.heal) }
         return steps
     }
 
     /// Performs a step. With `losesWrites`, the process crashes during it: messages that need no flush are sent, and
     /// nothing is flushed.
-    mutating func take(_ step: Transition, losesWrites: Bool) {
+    mutating func perform(_ step: Transition, losesWrites: Bool) {
         switch step {
         case .cut(let number):
-            cutsLeft -= 1
-            cutOff = number
-        case .heal: cutOff = nil
+            partitionsLeft -= 1
+            isolated = number
+        case .heal: isolated = nil
         case .crash(let number):
             crashesLeft -= 1
             restart(number)
@@ -232,9 +231,9 @@ struct SmallWorld {
             isFlushed = true
             flush(number, outputs)
             post(outputs.durableMessages, from: number)
-            let mark = nodes[number].raft.persistenceMark
+            let sequence = nodes[number].raft.persistenceMark
             outputs.reset()
-            nodes[number].raft.persisted(mark, now: clock, into: &outputs)
+            nodes[number].raft.persisted(sequence, now: clock, into: &outputs)
             nodes[number].raft.replicate(now: clock, into: &outputs)
         }
     }
@@ -302,7 +301,8 @@ struct SmallWorld {
     /// Equal for states that continue in the same way.
     func fingerprint() -> UInt64 {
         var numbers: [UInt64] = [
-            UInt64(cutOff ?? 9), UInt64(commandsLeft), UInt64(crashesLeft), UInt64(cutsLeft), UInt64(timeoutsLeft),
+            UInt64(isolated ?? 9), UInt64(commandsLeft), UInt64(crashesLeft), UInt64(partitionsLeft),
+            UInt64(timeoutsLeft),
         ]
         for node in nodes {
             node.raft.fingerprint(into: &numbers)

@@ -7,9 +7,13 @@ internal import HoldfastShards
 /// The choices of a seed: the cluster's size, its load, its faults and their rates.
 struct Scenario {
     enum Load {
-        case counters, oneVersion, twoVersions
+        case counters
+        /// An application's entities, which may have mistakes of their own, and timers that outlast a run.
+        case application
+        /// The only load with two versions of its code.
+        case purses
 
-        init(_ load: AuthorLoad?) { self = load.map { $0.older == nil ? .oneVersion : .twoVersions } ?? .counters }
+        init(_ load: AuthorLoad?) { self = load.map { $0.older == nil ? .application : .purses } ?? .counters }
     }
 
     /// A fault that is on.
@@ -20,6 +24,7 @@ struct Scenario {
         var generator: RandomGenerator
     }
 
+    let load: Load
     /// Draws everything that belongs to no fault.
     var generator: RandomGenerator
     var nodes: Int
@@ -58,6 +63,7 @@ struct Scenario {
     var retainsUnread = false
 
     init(seed: UInt64, load: Load, faults known: [SimulatedFault] = SimulatedFault.allCases) {
+        self.load = load
         generator = RandomGenerator(seed: seed, name: "run")
         possibleFaults = known.filter { ($0.definition.load ?? load) == load }
         nodes = generator.pick([3, 3, 3, 4, 4, 5, 5, 6, 7])
@@ -76,6 +82,8 @@ struct Scenario {
     }
 
     func has(_ fault: SimulatedFault) -> Bool { faults.contains { $0.fault == fault } }
+
+    var entityIDs: [[UInt8]] { (0..<entities).map { Array("c\($0)".utf8) } }
 
     var summary: String {
         "\(nodes) nodes, \(shards) shards, \(callers) callers of \(entities) entities, \(chaos.milliseconds) ms, faults: "
@@ -133,7 +141,6 @@ struct Scenario {
         settings.impairmentInterval = .milliseconds(200)
         settings.raft.inFlightMessagesMax = generator.pick([1, 64])
     }
-
 }
 
 extension RandomGenerator {

@@ -127,8 +127,7 @@ private final class CrashCallers: Sendable {
 
     /// Sends a command until it is answered, or until the test ends.
     private func send(_ kind: String, _ entity: [UInt8], _ message: EncodedMessage, _ key: RequestID, as caller: Int)
-        async
-        -> Observation
+        async -> Observation
     {
         var observation = Observation(
             entity: entity, message: message, isCommand: true, request: key, invoked: now, responded: .distantFuture,
@@ -155,18 +154,16 @@ private final class CrashCallers: Sendable {
         var seen = Seen(repeating: [], count: loads.count)
         for kind in loads.indices {
             for entity in stride(from: number, to: present(kind).upperBound, by: test.settings.callers) {
-                let answer = await ask(
-                    loads[kind].kind, loads[kind].id(entity), EncodedMessage(name: "", payload: []), as: number)
-                if let answer {
+                let (name, id) = (loads[kind].kind, loads[kind].id(entity))
+                if let answer = await ask(name, id, .wholeState, as: number) {
                     seen[kind].append(answer)
                 } else {
-                    test.fail("\(loads[kind].kind)/\(text(loads[kind].id(entity))) could not be read at the end")
+                    test.fail("\(name)/\(text(id)) could not be read at the end")
                 }
             }
         }
         return seen
     }
-
 }
 
 /// A type-erased workload, so that callers can have several.
@@ -179,8 +176,8 @@ struct KindLoad: Sendable {
     var readPercent = 100
     /// Nil for a kind that only gets messages.
     var command: AuthorLoad.Draw?
-    var query: AuthorLoad.Draw = { _ in EncodedMessage(name: "", payload: []) }
-    /// Checks what callers saw against what was committed, and whether nodes also ran earlier code of the kind.
+    var query: AuthorLoad.Draw = { _ in .wholeState }
+    /// Checks what callers saw against what was committed.
     let findings: @Sendable (_ records: [EntryRecord], _ seen: [Observation], _ hasEarlierCode: Bool) -> [String]
 
     init<E: Entity>(_ workload: Workload<E>) {

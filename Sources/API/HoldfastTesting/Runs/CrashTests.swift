@@ -4,7 +4,7 @@ internal import HoldfastProcesses
 
 extension MixedWorkload {
     /// Runs real nodes in their own processes, on loopback, with journals on disk. Callers do the workload while faults
-    /// occur. Then the journals are compared with what callers were told.
+    /// occur. Then the journals are compared with the callers' answers.
     ///
     /// Every command has a request id and is sent until it is answered. Afterwards it must be in the journals exactly
     /// once, with that answer. ``Workload`` and ``MixedWorkload`` describe the other checks.
@@ -37,7 +37,7 @@ extension MixedWorkload {
     /// starts it with the other program. After two thirds of the time, all nodes are switched to the second one. The
     /// workload uses the second program's entities; callers may only send commands that the first one knows as well.
     ///
-    /// Decisions of the first program must match what callers were told, today's code must be able to read them, and
+    /// Decisions of the first program must match the callers' answers, today's code must be able to read them, and
     /// they must lead to states that satisfy the invariant. Whether they were right is for its own tests.
     /// - Parameters:
     ///   - programs: the paths of both, the older one first. Keep a copy of the program before you change it. A name
@@ -118,8 +118,8 @@ public struct CrashTestFailure: Error, Hashable, Sendable, CustomStringConvertib
 }
 
 extension Workload {
-    /// Runs real nodes under this workload of one kind while faults occur, and compares the journals with what callers
-    /// were told; see ``MixedWorkload/crashTest(program:nodes:for:faults:callers:seed:progress:)``.
+    /// Runs real nodes under this workload of one kind while faults occur, and compares the journals with the callers'
+    /// answers; see ``MixedWorkload/crashTest(program:nodes:for:faults:callers:seed:progress:)``.
     /// - Throws: ``CrashTestFailure`` with the problems, and the path of the nodes' folders.
     @discardableResult
     public func crashTest(
@@ -166,7 +166,7 @@ public struct CrashFault: Hashable, Sendable, CaseIterable, CustomStringConverti
     public static let terminate = CrashFault(.terminate)
     /// One node ends itself at a named point of its journal's work.
     public static let point = CrashFault(.point)
-    /// Network cuts between nodes: complete, one-way or partial.
+    /// Network partitions between nodes: complete, one-way or partial.
     public static let cut = CrashFault(.cut)
     /// Delays between nodes, and connections broken within a frame.
     public static let delay = CrashFault(.delay)

@@ -43,19 +43,21 @@ struct HistoryCheck<E: Entity>: Sendable {
         history.checkOrder()
         var state = E()
         var revision: UInt64 = 0
-        var messages: Set<MessageNumber> = []
+        var messages: Set<RequestID> = []
         try visit(state, revision, by: 1, of: entity, &history)
         for (position, record) in history.records.enumerated() {
             guard record.firstRevision == revision + 1 else {
                 return history.findings.append("revision \(record.firstRevision) comes after revision \(revision)")
             }
             let decision = try EncodedDecision(record)
-            if let number = MessageNumber(record), !messages.insert(number).inserted {
+            if case .session(let request)? = record.request, request.isFromShard,
+                !messages.insert(RequestID.session(request).identity).inserted
+            {
                 history.findings.append(
                     "another entity's message took effect twice, the second time at revision \(record.firstRevision): \(decision)"
                 )
             }
-            if let seen = history.owner(of: position) {
+            if let seen = history.owners[position] {
                 try check(record, decision, of: history.seen[seen], on: state, &history)
             } else if !record.isOfShard {
                 history.findings.append("nobody asked for revision \(revision + 1), \(decision)")
@@ -68,7 +70,7 @@ struct HistoryCheck<E: Entity>: Sendable {
         history.close()
     }
 
-    /// A record must be what its command decides, and what its caller was told.
+    /// A record must be what its command decides, and what its caller received.
     private func check(
         _ record: EntryRecord, _ decision: EncodedDecision, of seen: Observation, on state: E,
         _ history: inout ObservedEntity
@@ -76,8 +78,7 @@ struct HistoryCheck<E: Entity>: Sendable {
         if !isEarlier(record.version) {
             let context = Context(
                 entity: record.entity, revision: record.firstRevision - 1, now: Moment(record.recordedAt),
-                caller: record.caller, request: record.request,
-                salt: record.details?.salt ?? .zero)
+                caller: record.caller, request: record.request, salt: record.details?.salt ?? .zero)
             let decided = try coding.decide(encoded: seen.message, on: state, in: context)
             if decided != decision {
                 history.findings.append(
@@ -87,10 +88,10 @@ struct HistoryCheck<E: Entity>: Sendable {
         }
         let revision = record.firstRevision - 1 + UInt64(decision.events.count)
         switch seen.outcome {
-        case .replied(let told, let json):
-            if decision.isRefusal || told != revision || json != decision.answer {
+        case .replied(let answered, let json):
+            if decision.isRefusal || answered != revision || json != decision.answer {
                 history.findings.append(
-                    "\(seen.summary) was answered \(text(json)) at revision \(told); recorded is \(decision) at revision \(revision)"
+                    "\(seen.summary) was answered \(text(json)) at revision \(answered); recorded is \(decision) at revision \(revision)"
                 )
             }
         case .refused(let json):
@@ -98,7 +99,7 @@ struct HistoryCheck<E: Entity>: Sendable {
             history.findings.append("\(seen.summary) was refused \(text(json)); recorded is \(decision)")
         case .notCommitted:
             if !decision.events.isEmpty {
-                history.findings.append("\(seen.summary) was said not to have happened; recorded is \(decision)")
+                history.findings.append("\(seen.summary) was reported not to have happened; recorded is \(decision)")
             }
         case .unknown: break
         }
@@ -118,7 +119,7 @@ struct HistoryCheck<E: Entity>: Sendable {
         }
         // The time of an answer without a record is unknown.
         let context = Context(entity: entity, revision: revision, now: Moment(milliseconds: 0))
-        for position in history.takeAnswers(at: revision) {
+        for position in history.removeAnswers(at: revision) {
             let seen = history.seen[position]
             guard case .replied(_, let json) = seen.outcome else { continue }
             if seen.isCommand {
@@ -188,25 +189,11 @@ extension EntryRecord {
     }
 }
 
-/// The receiving shard's key for a message of another entity.
-private struct MessageNumber: Hashable {
-    var channel: UInt64
-    var number: UInt64
-
-    init?(_ record: EntryRecord) {
-        guard case .session(let request)? = record.request, request.isFromShard else { return nil }
-        (channel, number) = (request.client, request.number)
-    }
-}
-
 extension EncodedDecision {
-    /// A record's content. Without events, its reply says whether it is a refusal.
+    /// A record's content. Without events, its reply shows whether it is a refusal.
     init(_ record: EntryRecord) throws(EntityFlaw) {
         events = try JSONList.elements(record.events)
-        (answer, isRefusal) = (record.reply, false)
-        guard events.isEmpty else { return }
-        let recorded = try JSONList.unwrapped(record.reply)
-        (answer, isRefusal) = (recorded.answer, recorded.isRefusal)
+        (answer, isRefusal) = events.isEmpty ? try JSONList.unwrapped(record.reply) : (record.reply, false)
     }
 }
 

@@ -7,7 +7,7 @@ struct ObservedEntity {
     var seen: [Observation] = []
     var findings: [String] = []
     /// The observation that belongs to each record.
-    private var owners: [Int?] = []
+    private(set) var owners: [Int?] = []
     /// The revisions before and after each observation; nil if it has no record.
     private var ranges: [Revisions?] = []
     /// Answers without a record, by the revision that they name.
@@ -20,33 +20,17 @@ struct ObservedEntity {
         var after: UInt64
     }
 
-    /// A request id, without what it acknowledges.
-    private enum RequestName: Hashable {
-        case session(client: UInt64, opened: Int64, number: UInt64)
-        case key([UInt8])
-
-        init?(_ request: RequestID?) {
-            switch request {
-            case .session(let one)?: self = .session(client: one.client, opened: one.opened, number: one.number)
-            case .key(let bytes)?: self = .key(bytes)
-            case nil: return nil
-            }
-        }
-    }
-
-    func owner(of record: Int) -> Int? { owners[record] }
-
     /// Finds each record's request, and each answer's revision.
     mutating func match() {
-        var names: [RequestName: Int] = [:]
-        for (position, one) in seen.enumerated() { if let name = RequestName(one.request) { names[name] = position } }
+        var requests: [RequestID: Int] = [:]
+        for (position, one) in seen.enumerated() { if let id = one.request?.identity { requests[id] = position } }
         ranges = Array(repeating: nil, count: seen.count)
-        var taken: Set<Int> = []
+        var matched: Set<Int> = []
         for record in records {
-            let owner = RequestName(record.request).flatMap { names[$0] }
+            let owner = record.request.flatMap { requests[$0.identity] }
             owners.append(owner)
             guard let owner else { continue }
-            if !taken.insert(owner).inserted {
+            if !matched.insert(owner).inserted {
                 findings.append(
                     "\(seen[owner].summary) took effect twice, the second time at revision \(record.firstRevision)")
             }
@@ -93,7 +77,7 @@ struct ObservedEntity {
     }
 
     /// The answers that name this revision; each is returned once.
-    mutating func takeAnswers(at revision: UInt64) -> [Int] { answers.removeValue(forKey: revision) ?? [] }
+    mutating func removeAnswers(at revision: UInt64) -> [Int] { answers.removeValue(forKey: revision) ?? [] }
 
     /// Unexplained refusals that may have been decided at this revision.
     func openRefusals(at revision: UInt64) -> [Int] {
@@ -102,7 +86,7 @@ struct ObservedEntity {
 
     mutating func explain(_ refusal: Int) { refusals.removeAll { $0.position == refusal } }
 
-    /// Reports what fits nowhere.
+    /// Reports the answers and refusals that no state explains.
     mutating func close() {
         for (revision, positions) in answers.sorted(by: { $0.key < $1.key }) {
             for position in positions {

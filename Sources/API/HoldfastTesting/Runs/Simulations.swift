@@ -50,7 +50,7 @@ extension MixedWorkload {
         let kinds = loads.map {
             AuthorLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, query: $0.query)
         }
-        let load = AuthorLoad(application: kinds) { records, seen in
+        let load = AuthorLoad(kinds) { records, seen in
             let findings = loads.flatMap { load in
                 load.findings(records[load.kind] ?? [], seen.filter { $0.kind == load.kind }, false)
             }
@@ -127,13 +127,13 @@ private enum SeedNotice {
         }
         for (position, number) in signals.enumerated() {
             sigaction(number, nil, &earlier[position])
-            signal(number) { SeedNotice.report($0) }
+            signal(number) { _ in SeedNotice.report() }
         }
         defer { restoreHandlers() }
         return body()
     }
 
-    private static func report(_ number: Int32) {
+    private static func report() {
         _ = write(STDERR_FILENO, message, length)
         restoreHandlers()
     }

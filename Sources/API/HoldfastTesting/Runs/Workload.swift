@@ -54,7 +54,6 @@ public struct Workload<E: Entity>: Sendable {
         self.invariant = invariant
     }
 
-    /// An encoded command.
     func drawCommand(_ random: inout RandomGenerator) -> EncodedMessage {
         let command = command(&random)
         do throws(Failure) { return try command.encodedMessage() } catch {
@@ -62,14 +61,12 @@ public struct Workload<E: Entity>: Sendable {
         }
     }
 
-    /// An encoded query; one without a name asks for the whole state.
     func drawQuery(_ random: inout RandomGenerator) -> EncodedMessage {
-        guard let query = query?(&random) else { return EncodedMessage(name: "", payload: []) }
+        guard let query = query?(&random) else { return .wholeState }
         do throws(Failure) { return try query.encodedMessage() } catch {
             preconditionFailure("the workload draws \(query), which cannot be sent: \(error.message)")
         }
     }
-
 }
 
 /// A test load for entities of several kinds, with an invariant over all of them.
@@ -138,8 +135,7 @@ public struct CommittedHistory: Sendable {
                     events.append(
                         CommittedEvent(
                             id: text(record.entity), revision: record.firstRevision + UInt64(offset), event: event,
-                            recordedAt: Moment(record.recordedAt),
-                            isOwn: record.isOfShard))
+                            recordedAt: Moment(record.recordedAt), isOwn: record.isOfShard))
                 }
             }
         }

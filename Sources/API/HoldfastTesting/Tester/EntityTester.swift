@@ -16,7 +16,7 @@ internal import Synchronization
 /// events do not lead to equal states. A `Set` or `Dictionary` in the state or an event is tried with several orders of
 /// its elements, as the order differs between nodes.
 ///
-/// Messages, timers and effects of decisions, which tests answer or fire by hand.
+/// The tester collects the messages, timers and effects of decisions. Tests deliver, fire or conclude them by hand.
 ///
 /// ```swift
 /// let (alice, bob) = (EntityTester<BankAccount>(), EntityTester<BankAccount>())
@@ -51,7 +51,7 @@ public final class EntityTester<E: Entity> {
     /// - Throws: ``EntityFlaw``
     public init(after events: [E.Event]) throws {
         let coder = JSONCoder<E.Event>()
-        for event in events { try take([try coder.encode(event)]) }
+        for event in events { try apply([try coder.encode(event)]) }
     }
 
     /// An entity with events that an earlier version of its code stored, to test `upcasts`.
@@ -72,7 +72,7 @@ public final class EntityTester<E: Entity> {
             } catch {
                 throw EntityFlaw(.coding, "the stored event \(text) cannot be read: \(error)")
             }
-            try take(today)
+            try apply(today)
         }
     }
 
@@ -128,8 +128,8 @@ public final class EntityTester<E: Entity> {
         if let problem = decision.problem {
             throw EntityFlaw(.coding, "\(command) asks for an invalid message, timer or effect: \(problem.message)")
         }
-        try take(decided.events)
-        keep(decision.actions)
+        try apply(decided.events)
+        record(decision.actions)
         return decision.reply
     }
 
@@ -146,8 +146,7 @@ public final class EntityTester<E: Entity> {
     /// Runs `body` three times, twice on the state and once on its decoded checkpoint, and returns the result if it is
     /// always the same.
     private func checkDeterministic<Result: Hashable>(_ what: String, _ body: (E) throws(EntityFlaw) -> Result)
-        throws(EntityFlaw)
-        -> Result
+        throws(EntityFlaw) -> Result
     {
         let before = try coding.encode(state)
         let parts = UnorderedParts(in: [state])
@@ -174,7 +173,7 @@ public final class EntityTester<E: Entity> {
     }
 
     /// Applies stored events to the state, and to its decoded copy.
-    private func take(_ stored: [[UInt8]]) throws(EntityFlaw) {
+    private func apply(_ stored: [[UInt8]]) throws(EntityFlaw) {
         guard !stored.isEmpty else { return }
         let before = try coding.encode(state)
         let events = try coding.events(stored)
@@ -222,7 +221,7 @@ public final class EntityTester<E: Entity> {
         context.now = max(context.now, timer.due)
         // The command may set a new timer of that name.
         armed[name] = nil
-        if timer.order.schedule != nil { keep([.timer(timer.order)]) }
+        if timer.order.schedule != nil { record([.timer(timer.order)]) }
         if let every = timer.order.every {
             armed[name] = ArmedTimer(order: timer.order, due: context.now + .milliseconds(every))
         }
@@ -313,7 +312,7 @@ public final class EntityTester<E: Entity> {
     }
 
     /// Stores a decision's messages, timers and effects.
-    private func keep(_ actions: [Action]) {
+    private func record(_ actions: [Action]) {
         for action in actions {
             asked += 1
             switch action {

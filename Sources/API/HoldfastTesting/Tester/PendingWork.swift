@@ -58,7 +58,7 @@ public struct NothingPending: Error, Hashable, Sendable, CustomStringConvertible
     public var description: String
 }
 
-/// An entity refused the follow-up that it had asked for itself. In a cluster this waits for an operator: see
+/// An entity refused the follow-up that it had requested. In a cluster this waits for an operator: see
 /// `outbox list --parked`.
 public struct RefusedFollowUp: Error, Hashable, Sendable, CustomStringConvertible {
     /// The command's stable name.

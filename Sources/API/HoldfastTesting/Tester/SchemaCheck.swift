@@ -161,19 +161,19 @@ extension JSONValue {
     }
 
     /// The first difference of `today` from this schema, as text; nil if there is none.
-    fileprivate func difference(from today: JSONValue, at place: String) -> String? {
+    fileprivate func difference(from today: JSONValue, at path: String) -> String? {
         guard self != today else { return nil }
         // A member's name is a better message than its requirements.
         if let old = parts, let new = today.parts {
-            if let added = new.keys.first(where: { old[$0] == nil }) { return "\(place) has a new “\(added)”" }
+            if let added = new.keys.first(where: { old[$0] == nil }) { return "\(path) has a new “\(added)”" }
             for part in old.members {
-                guard let now = new[part.key] else { return "\(place) has no “\(part.key)” any more" }
-                if let difference = part.value.difference(from: now, at: "“\(part.key)” of \(place)") {
+                guard let now = new[part.key] else { return "\(path) has no “\(part.key)” any more" }
+                if let difference = part.value.difference(from: now, at: "“\(part.key)” of \(path)") {
                     return difference
                 }
             }
         }
-        return "\(place) was \(self) and is \(today)"
+        return "\(path) was \(self) and is \(today)"
     }
 
     /// The schemas of an object's members, or of an enum's cases, by name.

@@ -8,8 +8,7 @@ internal import HoldfastShards
 
 /// Checks the answers that callers get.
 extension Simulation {
-    /// Called when a call has ended.
-    func told(_ number: Int, _ response: Response) {
+    func callEnded(_ number: Int, _ response: Response) {
         guard let operation = callers[number].operation else {
             return fail("caller \(number) was answered without having asked")
         }
@@ -17,14 +16,13 @@ extension Simulation {
         case .committed(let committed): done(number, operation, committed)
         case .answered(let answered):
             if load != nil {
-                return finish(
-                    number, operation, .ok(0),
-                    told: unrecorded(operation, .replied(revision: answered.revision, json: answered.value)))
+                let reply = Observation.Outcome.replied(revision: answered.revision, json: answered.value)
+                return finish(number, operation, .ok(0), answer: unrecorded(operation, reply))
             }
             guard let value = Int64(answered.value.text) else {
                 return fail("caller \(number) was answered \(answered.value.text)")
             }
-            shown(value, to: number, operation)
+            checkValue(value, to: number, operation)
             finish(number, operation, .ok(value))
         case .refused(let refused): self.refused(number, operation, refused)
         case .failed(let failure): failed(number, operation, failure)
@@ -48,15 +46,16 @@ extension Simulation {
         }
         let entry = log[Int(committed.index.rawValue) - 1]
         let record = try? EntryRecord(encoded: entry.payload)
-        guard let record, entry.term == committed.term, operation.request?.names(record.request) == true,
-            record.entity == operation.entity, Self.reply(in: record) == committed.reply
+        guard let record, entry.term == committed.term, let request = operation.request,
+            request.identity == record.request?.identity, record.entity == operation.entity,
+            Self.reply(in: record) == committed.reply
         else {
             return fail(
-                "caller \(number) was answered to \(operation.request.map { "\($0)" } ?? "no request") from entry \(committed.index) of "
-                    + "group \(committed.group) in term \(committed.term); that is of term \(entry.term) and holds "
+                "caller \(number) was answered to \(operation.request?.description ?? "no request") from entry \(committed.index) of "
+                    + "group \(committed.group) in term \(committed.term); that is of term \(entry.term) and contains "
                     + (record.map { "\($0)" } ?? "no record"))
         }
-        if operation.isConflict, !isSetBack(operation.entity) {
+        if operation.isConflict, !isRolledBack(operation.entity) {
             return fail("caller \(number) used a request id for another payload and was not refused")
         }
         if operation.attempts > 1 {
@@ -65,7 +64,7 @@ extension Simulation {
             }
             if committed.term < watch.newestTerm(of: committed.group) { tally.note(hazard: .lostIDs) }
         }
-        finish(number, operation, .ok(value), told: .replied(revision: committed.revision, json: committed.reply))
+        finish(number, operation, .ok(value), answer: .replied(revision: committed.revision, json: committed.reply))
         if isChaos, !callers[number].isObserver, chance(1, of: 25) { misuse(number, operation) }
     }
 
@@ -90,7 +89,7 @@ extension Simulation {
     }
 
     /// A caller must see committed values only, none older than its question. Values only grow.
-    private func shown(_ value: Int64, to number: Int, _ operation: Caller.OpenOperation) {
+    private func checkValue(_ value: Int64, to number: Int, _ operation: Caller.OpenOperation) {
         if operation.ownerLast > operation.ownerCommit { tally.note(hazard: .dirtyRead) }
         let committed = watch.values[operation.entity] ?? 0
         let name = operation.entity.text
@@ -107,14 +106,14 @@ extension Simulation {
     /// The entity refused, and gave its balance as the reason, which is checked like a read.
     private func refused(_ number: Int, _ operation: Caller.OpenOperation, _ refused: Refused) {
         if load != nil, !operation.isConflict {
-            return finish(number, operation, .ok(0), told: unrecorded(operation, .refused(json: refused.json)))
+            return finish(number, operation, .ok(0), answer: unrecorded(operation, .refused(json: refused.json)))
         }
-        guard !operation.isConflict || isSetBack(operation.entity),
+        guard !operation.isConflict || isRolledBack(operation.entity),
             let overflow = try? JSON.decode(Counter.Overflow.self, from: refused.json)
         else {
             return fail("caller \(number) was refused: \(refused.message)")
         }
-        shown(overflow.balance, to: number, operation)
+        checkValue(overflow.balance, to: number, operation)
         var read = operation
         read.action = .read
         finish(number, read, .ok(overflow.balance))
@@ -126,16 +125,15 @@ extension Simulation {
         switch failure.failure.code {
         case .conflict:
             guard operation.isConflict else {
-                return fail("caller \(number) was told that its request id had been used: \(failure.failure.message)")
+                return fail("caller \(number) got a conflict for a new request id: \(failure.failure.message)")
             }
             tally.note(hazard: .reusedID)
         // Another caller of the same program has received an answer since.
         case .alreadyAcknowledged where operation.isConflict, .sessionExpired where operation.isConflict: break
-        case .sessionExpired where operation.isMisplaced: break
+        case .sessionExpired where operation.hasForgedEpoch: break
         case .alreadyAcknowledged:
             return fail(
-                "caller \(number) was told that it had acknowledged what it still asks for: \(operation.request.map { "\($0)" } ?? "")"
-            )
+                "the open request of caller \(number) counts as acknowledged: \(operation.request?.description ?? "")")
         case .unknownKind, .backlogFull: break
         default:
             guard failure.outcome != .invalid else {
@@ -151,7 +149,8 @@ extension Simulation {
     }
 
     private func finish(
-        _ number: Int, _ operation: Caller.OpenOperation, _ outcome: Operation.Outcome, told: Observation.Outcome? = nil
+        _ number: Int, _ operation: Caller.OpenOperation, _ outcome: Operation.Outcome,
+        answer: Observation.Outcome? = nil
     ) {
         callers[number].operation = nil
         defer { next(number, after: callers[number].isObserver ? span(0, 10) : thinking()) }
@@ -161,7 +160,7 @@ extension Simulation {
         if case .read = operation.action, outcome == .unknown || outcome == .notCommitted { return }
         if let message = operation.message {
             return observe(
-                operation, message, told ?? (isHonest && outcome == .notCommitted ? .notCommitted : .unknown))
+                operation, message, answer ?? (isHonest && outcome == .notCommitted ? .notCommitted : .unknown))
         }
         history.append(
             Operation(
@@ -170,10 +169,9 @@ extension Simulation {
         mix(UInt64(number), UInt64(history.count))
     }
 
-    /// Records an answer without a committed record. A duplicated frame may repeat the command, which may then take
-    /// effect.
-    private func unrecorded(_ operation: Caller.OpenOperation, _ told: Observation.Outcome) -> Observation.Outcome {
-        operation.action == .read || scenario.doubled == 0 ? told : .unknown
+    /// The outcome of an answer without a record. A duplicated frame may repeat the command, which may then take effect.
+    private func unrecorded(_ operation: Caller.OpenOperation, _ answer: Observation.Outcome) -> Observation.Outcome {
+        operation.action == .read || scenario.doubled == 0 ? answer : .unknown
     }
 
     /// Records what the load's check compares with the committed log.
@@ -181,25 +179,12 @@ extension Simulation {
         observations.append(
             Observation(
                 entity: operation.entity, message: message, isCommand: operation.action != .read,
-                request: operation.request,
-                invoked: operation.invoked, responded: now, outcome: outcome))
+                request: operation.request, invoked: operation.invoked, responded: now, outcome: outcome))
         observations[observations.count - 1].kind = operation.kind
         mix(UInt64(observations.count))
     }
 
     private func thinking() -> Span {
         generator.span(in: Span(nanoseconds: 100_000)..<scenario.thinkTime + Span(nanoseconds: 200_000))
-    }
-}
-
-extension RequestID {
-    /// Whether both identify the same request, whatever the client has acknowledged meanwhile.
-    fileprivate func names(_ other: RequestID?) -> Bool {
-        switch (self, other) {
-        case (.session(let mine), .session(let theirs)?):
-            mine.client == theirs.client && mine.opened == theirs.opened && mine.number == theirs.number
-        case (.key(let mine), .key(let theirs)?): mine == theirs
-        default: false
-        }
     }
 }

@@ -38,30 +38,20 @@ extension Simulation {
         network.healAll()
         for host in hosts {
             host.nextWriteFails = false
-            host.empty()
+            host.freeSpace()
             host.stuckUntil = .zero
-            if host.isPaused { resume(host) }
+            resume(host)
             verify(host)
-            if host.runsOlderCode, host.isRunning { crash(host, isNoticed: true, because: "upgrade") }
+            if host.runsOlderCode { crash(host, isNoticed: true, because: "upgrade") }
             if !host.isRunning, !host.isGone, host.starts > 0 { restart(host, after: span(1, 200)) }
         }
-        let entities = entities(withLimits: false)
-        for (offset, entity) in entities.enumerated() {
+        for (offset, entity) in scenario.entityIDs.enumerated() {
             callers[offset % callers.count].required.append(
                 Caller.RequiredOperation(action: .increment(by: 1), entity: entity))
             callers[(offset + 1) % callers.count].required.append(
                 Caller.RequiredOperation(action: .read, entity: entity))
         }
         awaitRecovery()
-    }
-
-    private func entities(withLimits: Bool) -> [[UInt8]] {
-        var names = (0..<scenario.entities).map { Array("c\($0)".utf8) }
-        if withLimits {
-            let limited = Set(history.map(\.entity).filter { $0.hasPrefix("limit") })
-            names += limited.sorted().map { Array($0.utf8) }
-        }
-        return names
     }
 
     private func awaitRecovery() {
@@ -83,15 +73,13 @@ extension Simulation {
     // MARK: Recovery
 
     private var hasRecovered: Bool {
-        isSettled && callers.allSatisfy { $0.operation == nil && $0.required.isEmpty } && hasCaughtUp && areReadersDone
-            && isWrongStateCompared && recovery.named == nil && misplacement == nil
+        isSettled && callers.allSatisfy { $0.operation == nil && $0.required.isEmpty } && straggler == nil
+            && areReadersDone && isWrongStateCompared && recovery.named == nil && misplacement == nil
             && operatorTasks.open.isEmpty && unfinishedWork == nil
             && hosts.allSatisfy { !$0.isRunning || $0.writing == nil }
     }
 
-    /// Every replica of every group has applied everything that is committed.
-    private var hasCaughtUp: Bool { straggler == nil }
-
+    /// A replica that has not applied everything that is committed.
     private var straggler: String? {
         // A removed node may not have learned of it.
         for host in hosts where host.isRunning && !watch.isRemoved(host.node) {
@@ -100,10 +88,10 @@ extension Simulation {
                     continue
                 }
                 let raft = host.engine?.raft(of: group)
-                return "node \(host.node!) has applied \(applied) of \(watch.count(group)) entries of group \(group): "
+                return "node \(host.name) has applied \(applied) of \(watch.count(group)) entries of group \(group): "
                     + "term \(raft?.term ?? .zero), \(raft?.role ?? .follower), leader \(raft?.leader?.description ?? "unknown"), "
                     + "last \(raft?.lastIndex ?? .zero), commit \(raft?.commit ?? .zero), members \(raft?.configuration.members ?? [])"
-                    + (raft?.isQuiescent == true ? ", at rest," : ",")
+                    + (raft?.isQuiescent == true ? ", idle," : ",")
             }
         }
         return nil
@@ -112,11 +100,11 @@ extension Simulation {
     private var obstacle: String {
         logReplicas()
         if recovery.named != nil { return "the recovery is not done" }
-        if let caller = callers.first(where: { $0.operation != nil || !$0.required.isEmpty }) {
-            let what = caller.operation.map { "\($0.entity.text), \($0.attempts) attempts" }
-            return "caller \(caller.number) still waits for an answer (\(what ?? "not begun")),"
+        if let number = callers.firstIndex(where: { $0.operation != nil || !$0.required.isEmpty }) {
+            let what = callers[number].operation.map { "\($0.entity.text), \($0.attempts) attempts" }
+            return "caller \(number) still waits for an answer (\(what ?? "not begun")),"
         }
-        if !operatorTasks.open.isEmpty, operatorTasks.open.contains(where: { $0.goal != .status }) {
+        if operatorTasks.open.contains(where: { $0.goal != .status }) {
             return "\(operatorTasks.open.map { "\($0.goal)" }) is not done"
         }
         if !isSettled {
@@ -126,9 +114,8 @@ extension Simulation {
             let open = shards.map {
                 "\($0.shard): owner \($0.owner?.description ?? "none"), voters \($0.voters), learners \($0.learners), wanted \($0.wanted)"
             }
-            let members = (lastStatus?.members ?? []).map { member in
-                let host = hostOfNode[member.node].map { hosts[$0] }
-                return "\(member.node) \(member.status)\(host?.isRunning == true ? "" : " (no process)")"
+            let members = (lastStatus?.members ?? []).map {
+                "\($0.node) \($0.status)\(hostOfNode[$0.node]?.isRunning == true ? "" : " (no process)")"
             }
             return
                 "the cluster is not whole (\(open.joined(separator: "; ")); members \(members.joined(separator: ", "))),"
@@ -143,12 +130,12 @@ extension Simulation {
             for group in host.disk.groups.keys.sorted() {
                 guard let raft = host.engine?.raft(of: group) else { continue }
                 log(
-                    "node \(host.node!) group \(group): \(raft.role) in term \(raft.term), last \(raft.lastIndex), commit \(raft.commit), "
+                    "node \(host.name) group \(group): \(raft.role) in term \(raft.term), last \(raft.lastIndex), commit \(raft.commit), "
                         + "voters \(raft.configuration.voters), learners \(raft.configuration.learners) since \(raft.configurationIndex)"
-                        + (raft.isQuiescent ? ", at rest" : ""))
+                        + (raft.isQuiescent ? ", idle" : ""))
                 for peer in raft.progress {
                     log(
-                        "  node \(peer.node) holds \(peer.matching)\(peer.isActive ? "" : ", silent"): \(raft.flow(to: peer.node))"
+                        "  node \(peer.node) has \(peer.matching)\(peer.isActive ? "" : ", silent"): \(raft.flow(to: peer.node))"
                     )
                 }
             }
@@ -163,7 +150,8 @@ extension Simulation {
             crash(host, isNoticed: true, because: "the end")
             restart(host, after: span(1, 300))
         }
-        for (offset, entity) in entities(withLimits: true).enumerated() {
+        let limited = Set(history.map(\.entity).filter { $0.hasPrefix("limit") }).sorted().map { Array($0.utf8) }
+        for (offset, entity) in (scenario.entityIDs + limited).enumerated() {
             callers[offset % callers.count].required.append(Caller.RequiredOperation(action: .read, entity: entity))
         }
         awaitRecovery()
@@ -176,7 +164,7 @@ extension Simulation {
 extension Simulation {
     func checkEnd() {
         if let load { judge(load) }
-        for result in CounterCheck().judgeAll(history.filter { !isSetBack(Array($0.entity.utf8)) }) {
+        for result in CounterCheck().judgeAll(history.filter { !isRolledBack(Array($0.entity.utf8)) }) {
             switch result {
             case .linearizable: break
             case .violated(let violation):
@@ -187,7 +175,7 @@ extension Simulation {
         }
         for shard in watch.directory.shards where violation == nil {
             checkIDs(shard.group)
-            checkReplay(shard.group)
+            for floor in FormatVersion.second...FormatVersion.third { checkReplay(shard.group, floor: floor) }
         }
         if violation == nil { checkErasures() }
         for host in hosts where violation == nil && host.isRunning && !watch.isRemoved(host.node) { checkDisk(host) }
@@ -196,12 +184,10 @@ extension Simulation {
     /// Logs the committed records of an entity.
     private func logRecords(of entity: [UInt8]) {
         guard let group = watch.group(of: entity) else { return }
-        for entry in watch.log(group) where entry.type == .record {
-            guard let record = try? EntryRecord(encoded: entry.payload), record.entity == entity else { continue }
+        for (entry, record) in watch.records(group) where record.entity == entity {
             log(
                 "entry \(entry.index) of term \(entry.term): revision \(record.firstRevision), \(record.events.text) for "
-                    + "\(record.request.map { "\($0)" } ?? "nobody"), answered \(record.reply.text)"
-            )
+                    + "\(record.request?.description ?? "nobody"), answered \(record.reply.text)")
         }
     }
 
@@ -209,11 +195,8 @@ extension Simulation {
     private func judge(_ load: AuthorLoad) {
         var records: [String: [EntryRecord]] = [:]
         for shard in watch.directory.shards {
-            for entry in watch.log(shard.group) where entry.type == .record {
-                guard let record = try? EntryRecord(encoded: entry.payload) else {
-                    return fail("entry \(entry.index) of group \(shard.group) cannot be read")
-                }
-                if !record.entity.isEmpty { records[shard.kind, default: []].append(record) }
+            for (_, record) in watch.records(shard.group) where !record.entity.isEmpty {
+                records[shard.kind, default: []].append(record)
             }
         }
         if let problem = load.judge(records, observations) { fail(problem) }
@@ -223,17 +206,11 @@ extension Simulation {
     private func checkIDs(_ group: GroupID) {
         struct Key: Hashable {
             var entity: [UInt8]
-            var client: UInt64
-            var opened: Int64
-            var number: UInt64
-            var key: [UInt8]
+            var request: RequestID
         }
         var known: [Key: LogIndex] = [:]
         var version: UInt32 = 1
-        for entry in watch.log(group) where entry.type == .record {
-            guard let record = try? EntryRecord(encoded: entry.payload) else {
-                return fail("entry \(entry.index) of group \(group) cannot be read")
-            }
+        for (entry, record) in watch.records(group) {
             if let own = record.details?.version {
                 guard own >= version || record.entity.isEmpty else {
                     return fail(
@@ -242,25 +219,18 @@ extension Simulation {
                 }
                 version = max(version, own)
             }
-            let key: Key
-            switch record.request {
-            case nil: continue
-            case .session(let request):
-                key = Key(entity: [], client: request.client, opened: request.opened, number: request.number, key: [])
-            case .key(let bytes): key = Key(entity: record.entity, client: 0, opened: 0, number: 0, key: bytes)
-            }
-            if let first = known.updateValue(entry.index, forKey: key) {
+            guard let request = record.request?.identity else { continue }
+            // An idempotency key is valid for one entity, a session for the whole shard.
+            let entity: [UInt8] = if case .key = request { record.entity } else { [] }
+            if let first = known.updateValue(entry.index, forKey: Key(entity: entity, request: request)) {
                 return fail("a request took effect twice in group \(group): in entries \(first) and \(entry.index)")
             }
         }
     }
 
     /// Every checkpoint must equal a replay of the log: states, sessions, keys.
-    private func checkReplay(_ group: GroupID) {
-        for floor in FormatVersion.second...FormatVersion.third { checkReplay(group, floor: floor) }
-    }
-
-    /// Checks those that store work as this format floor does. Replicas learn of a new floor at different entries.
+    ///
+    /// Checks those that store work as this format floor does, as replicas learn of a new floor at different entries.
     private func checkReplay(_ group: GroupID, floor: UInt32) {
         let log = watch.log(group)
         let written = hosts.filter { !$0.isDamaged && !$0.isLost }.compactMap { host in
@@ -285,7 +255,7 @@ extension Simulation {
                 }
                 if !tables.agrees(with: stored, by: runtime) {
                     return fail(
-                        "the checkpoint of group \(group) at \(disk.base.index) on node \(host.node!) is not what a replay of its log gives"
+                        "the checkpoint of group \(group) at \(disk.base.index) on node \(host.name) is not what a replay of its log gives"
                             + tables.difference(from: stored))
                 }
             }
@@ -307,7 +277,7 @@ extension Simulation {
             }
         }
         guard let checkpoint = machine.makeCheckpoint() else { return fail("a replay's checkpoint is not complete") }
-        tables.take(checkpoint)
+        tables.apply(checkpoint)
         for scrub in checkpoint.scrubs { tables.scrub(scrub) }
         machine.checkpointWritten(index)
     }
@@ -319,9 +289,7 @@ extension Simulation {
             let log = watch.log(group)
             for (mine, theirs) in zip(disk.entries, log.dropFirst(Int(disk.before.index.rawValue)))
             where mine.checksum != theirs.checksum {
-                return fail(
-                    "the disk of node \(host.node!) has another entry \(mine.index) of group \(group) than was committed"
-                )
+                return fail("entry \(mine.index) of group \(group) on node \(host.name) is not the committed one")
             }
         }
     }
@@ -329,16 +297,11 @@ extension Simulation {
 
 extension SimulatedDisk.Tables {
     fileprivate func difference(from other: SimulatedDisk.Tables) -> String {
-        for (entity, state) in states.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
-        where other.states[entity] != state {
-            let text = { (state: StoredState?) in
-                state.map {
-                    "\($0.state.text) at \($0.revision) by version \($0.version ?? 0)"
-                } ?? "nothing"
-            }
-            return ": \(entity.text) is \(text(other.states[entity])), not \(text(state))"
+        func text(_ state: StoredState?) -> String {
+            state.map { "\($0.state.text) at \($0.revision) by version \($0.version ?? 0)" } ?? "nothing"
         }
-        return ""
+        guard let (entity, state) = sortedStates.first(where: { other.states[$0.key] != $0.value }) else { return "" }
+        return ": \(entity.text) is \(text(other.states[entity])), not \(text(state))"
     }
 
     /// Whether the tables are equal. Ignores states from other code versions, which are rebuilt before use.

@@ -20,8 +20,8 @@ extension Simulation {
     /// An entity's events in these entries.
     private func facts(_ entity: [UInt8], in entries: some Sequence<Entry>) -> [Fact] {
         var facts: [Fact] = []
-        for entry in entries where entry.type == .record {
-            guard let record = try? EntryRecord(encoded: entry.payload), record.entity == entity,
+        for entry in entries {
+            guard let record = entry.decodedRecord, record.entity == entity,
                 let events = try? JSON.decode([JSONText].self, from: record.events)
             else { continue }
             for (offset, event) in events.enumerated() {
@@ -41,10 +41,10 @@ extension Simulation {
     func eventsRead(_ host: SimulatedHost, _ load: JournalRead, _ history: EntityHistory) {
         let group = host.disk.groups[load.group]
         let entries = group?.entries ?? []
-        if let group, !broken.contains(.skipChecksums), !group.isSound(0..<entries.count) { return damaged(host) }
+        if let group, verifiesChecksums, !group.isSound { return damaged(host) }
         if group?.last.index ?? .zero < load.through, host.engine?.awaitsEvents(load.token) ?? false {
             fail(
-                "node \(host.node!) would answer a question for events of group \(load.group) through entry \(load.through), and its disk ends at "
+                "node \(host.name) would answer a question for events of group \(load.group) through entry \(load.through), and its disk ends at "
                     + "\(group?.last.index ?? .zero)")
         }
         let (after, limit) = (history.after, Int(history.limit))
@@ -55,8 +55,7 @@ extension Simulation {
             events: found.prefix(limit).map { fact in
                 EntityEvent(
                     revision: fact.revision, index: fact.index, term: fact.term, event: JSONText(checked: fact.json),
-                    requestID: nil,
-                    recordedAt: fact.recordedAt)
+                    requestID: nil, recordedAt: fact.recordedAt)
             }, through: load.through, isLast: found.count < limit)
         guard let body = try? JSON.encode(page) else { return fail("events cannot be written as JSON") }
         turn(host) { $0.readEnded(load.token, .document(body)) }
@@ -69,10 +68,8 @@ extension Simulation {
     func checkEvents(_ body: [UInt8], _ asked: Caller.HistoryQuestion, _ operation: Caller.OpenOperation, _ number: Int)
     {
         let name = operation.entity.text
-        guard let page = try? JSON.decode(EventPage.self, from: body), let group = group(of: operation)
-        else {
-            return fail(
-                "caller \(number) was answered to a question for events with \(body.text)")
+        guard let page = try? JSON.decode(EventPage.self, from: body), let group = group(of: operation) else {
+            return fail("caller \(number) asked for events and got \(body.text)")
         }
         eventPages += 1
         let committed = facts(operation.entity, in: watch.log(group)).filter { $0.revision > asked.after }
@@ -86,8 +83,7 @@ extension Simulation {
         guard shown == Array(kept.prefix(shown.count)),
             scenario.settings.retainedEntries != nil || shown.first?.revision ?? asked.after + 1 == asked.after + 1
         else {
-            return fail(
-                "caller \(number) was told \(shown) of the events of \(name), of which \(committed) are committed")
+            return fail("caller \(number) got the events \(shown) of \(name), of which \(committed) are committed")
         }
         guard page.isLast else { return }
         // A reader that continues from here does not see those events again.
@@ -95,13 +91,11 @@ extension Simulation {
         if let missing = committed.last(where: { $0.index <= page.through && $0.revision > last }),
             scenario.settings.retainedEntries == nil
         {
-            fail(
-                "caller \(number) was told all events of \(name) through entry \(page.through), without revision \(missing.revision)"
-            )
+            fail("caller \(number) got \(name) through entry \(page.through), without revision \(missing.revision)")
         }
         if asked.consistency == .linearizable, page.through < asked.committed {
             fail(
-                "caller \(number) was told the events of \(name) through entry \(page.through); \(asked.committed) were committed before it asked"
+                "caller \(number) got the events of \(name) through entry \(page.through); \(asked.committed) were committed before it asked"
             )
         }
     }

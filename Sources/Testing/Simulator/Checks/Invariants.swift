@@ -10,10 +10,8 @@ struct CommitWatch {
     private let kind: String
     /// Each group's committed entries, from the first on.
     private(set) var logs: [[Entry]] = []
-    /// The leader of each term: (machine, process).
-    private var leaders: [[Term: Leader]] = []
-    /// The newest term in which a group was led.
-    private(set) var newestTerm: [Term] = []
+    /// The process that led each term of a group.
+    private var leaders: [GroupID: [Term: Leader]] = [:]
     /// Each entity's value after the newest committed entry.
     private(set) var values: [[UInt8]: Int64] = [:]
     /// The committed state of the directory.
@@ -26,69 +24,66 @@ struct CommitWatch {
 
     init(kind: String) { self.kind = kind }
 
-    private mutating func make(_ group: GroupID) -> Int {
-        let slot = Int(group.rawValue)
-        while logs.count <= slot {
-            logs.append([])
-            leaders.append([:])
-            newestTerm.append(.zero)
-        }
-        return slot
-    }
-
     func log(_ group: GroupID) -> [Entry] {
         let slot = Int(group.rawValue)
         return slot < logs.count ? logs[slot] : []
     }
 
-    func count(_ group: GroupID) -> Int {
-        let slot = Int(group.rawValue)
-        return slot < logs.count ? logs[slot].count : 0
+    func count(_ group: GroupID) -> Int { log(group).count }
+
+    /// The index of the last committed entry.
+    func end(_ group: GroupID) -> LogIndex { LogIndex(UInt64(count(group))) }
+
+    /// All committed records are readable, or `extend` has reported a violation.
+    func records(_ group: GroupID) -> [(entry: Entry, record: EntryRecord)] {
+        log(group).compactMap { entry in entry.decodedRecord.map { (entry, $0) } }
+    }
+
+    private mutating func slot(_ group: GroupID) -> Int {
+        while logs.count <= group.rawValue { logs.append([]) }
+        return Int(group.rawValue)
     }
 
     /// The group of an entity of the first kind.
     func group(of entity: [UInt8]) -> GroupID? { directory.kind(kind)?.group(of: entity) }
 
-    func isRemoved(_ node: NodeID?) -> Bool {
-        guard let node, let status = directory.member(node)?.status else { return false }
-        return status == .removed
-    }
+    func isRemoved(_ node: NodeID?) -> Bool { node.flatMap { directory.member($0) }?.status == .removed }
 
     /// Records a leader. Returns a violation, if any.
     mutating func lead(_ group: GroupID, _ term: Term, _ leader: Leader) -> String? {
-        let slot = make(group)
-        newestTerm[slot] = max(newestTerm[slot], term)
-        guard let known = leaders[slot].updateValue(leader, forKey: term), known != leader else { return nil }
+        // A recovery resets the groups in `logs`, including those without a committed entry.
+        _ = slot(group)
+        guard let known = leaders[group, default: [:]].updateValue(leader, forKey: term), known != leader else {
+            return nil
+        }
         return "two leaders of group \(group) in term \(term): machines \(known.host) and \(leader.host)"
     }
 
-    func newestTerm(of group: GroupID) -> Term {
-        let slot = Int(group.rawValue)
-        return slot < newestTerm.count ? newestTerm[slot] : .zero
-    }
+    /// The newest term in which the group had a leader.
+    func newestTerm(of group: GroupID) -> Term { leaders[group]?.keys.max() ?? .zero }
 
     /// The checksum at a committed index; nil if nothing is known to be committed there.
     func checksum(_ group: GroupID, at index: LogIndex) -> UInt64? {
-        let slot = Int(group.rawValue)
-        guard logs.indices.contains(slot), index > .zero, index.rawValue <= logs[slot].count else { return nil }
-        return logs[slot][Int(index.rawValue) - 1].checksum
+        index > .zero && index <= end(group) ? log(group)[Int(index.rawValue) - 1].checksum : nil
     }
 
     /// Records newly committed entries. Returns a violation, if any.
     mutating func extend(_ group: GroupID, with entries: ArraySlice<Entry>) -> String? {
-        let slot = make(group)
+        let slot = slot(group)
         for entry in entries {
             guard entry.index.rawValue == logs[slot].count + 1, entry.follows(logs[slot].last?.checksum ?? 0) else {
-                return
-                    "the committed log of group \(group) does not go on with entry \(entry.index) of term \(entry.term)"
+                return "entry \(entry.index) of term \(entry.term) does not continue the log of group \(group)"
             }
             logs[slot].append(entry)
             guard entry.type == .record else { continue }
-            guard let record = try? EntryRecord(encoded: entry.payload) else {
+            guard let record = entry.decodedRecord else {
                 return "entry \(entry.index) of group \(group) cannot be read"
             }
             if group == .directory {
-                if let problem = apply(record, at: entry.index) { return problem }
+                guard let events = try? JSON.decode([DirectoryEvent].self, from: record.events) else {
+                    return "directory entry \(entry.index) cannot be read"
+                }
+                for event in events { directory.apply(event) }
             } else if let value = Int64(record.reply.text) {
                 values[record.entity] = value
             }
@@ -97,27 +92,19 @@ struct CommitWatch {
     }
 
     /// Forgets the entries after the first `count`, which a recovery has given up.
-    mutating func setBack(_ group: GroupID, to count: Int) {
-        let slot = make(group)
+    mutating func rollBack(_ group: GroupID, to count: Int) {
+        let slot = slot(group)
         var kept = logs
         kept[slot].removeSubrange(count...)
-        if count == 0 { (leaders[slot], newestTerm[slot]) = ([:], .zero) }
+        if count == 0 { leaders[group] = nil }
         (logs, values, directory) = (kept.map { _ in [] }, [:], DirectoryState())
         for (slot, log) in kept.enumerated() { _ = extend(GroupID(UInt32(slot)), with: log[...]) }
-    }
-
-    private mutating func apply(_ record: EntryRecord, at index: LogIndex) -> String? {
-        guard let events = try? JSON.decode([DirectoryEvent].self, from: record.events) else {
-            return "directory entry \(index) cannot be read"
-        }
-        for event in events { directory.apply(event) }
-        return nil
     }
 }
 
 /// Invariants after every step. Only what has changed since the host's last turn is checked.
 extension Simulation {
-    func look(at host: SimulatedHost, _ engine: Engine) {
+    func checkInvariants(of host: SimulatedHost, _ engine: Engine) {
         var seen = host.seen
         host.seen = []
         engine.forEachReplica { view in
@@ -131,8 +118,7 @@ extension Simulation {
     private func check(_ view: ReplicaView, _ seen: inout SimulatedHost.Seen, _ host: SimulatedHost, _ engine: Engine) {
         defer { seen.lastIndex = view.lastIndex }
         if seen.incarnation != view.incarnation {
-            seen = SimulatedHost.Seen()
-            seen.incarnation = view.incarnation
+            seen = SimulatedHost.Seen(incarnation: view.incarnation)
             checkPromise(view.group, host, engine)
         } else if seen.term == view.term, seen.role == view.role, seen.commit == view.commit,
             seen.configurationIndex == view.configurationIndex, seen.isQuiescent == view.isQuiescent
@@ -173,7 +159,7 @@ extension Simulation {
             let applied = host.engine?.applied(of: .directory), applied < end.index
         else { return }
         fail(
-            "node \(host.node!) gives up its replica of group \(group) by a directory of entry \(applied), and had entry \(end.index) "
+            "node \(host.name) gives up its replica of group \(group) by a directory of entry \(applied), and had entry \(end.index) "
                 + "when it started")
     }
 
@@ -186,26 +172,26 @@ extension Simulation {
                 + "would now vote for a log without them")
     }
 
-    /// A leader's votes must be on the disks of those who gave them (Raft, figure 2: persistent state on all servers).
-    private func isElected(_ view: ReplicaView, _ host: SimulatedHost, by voters: [NodeID]) -> Bool {
-        let votes = voters.count { voter in
-            guard let number = hostOfNode[voter] else { return false }
-            return hosts[number].disk.holdsVote(view.group, view.term, host.node)
-                || hosts[number].diskBeforeDamage?.holdsVote(view.group, view.term, host.node) == true
+    /// Whether a majority's disks satisfy the condition, or did so until a fault destroyed them.
+    private func isMajority(of voters: [NodeID], where condition: (SimulatedDisk) -> Bool) -> Bool {
+        let count = voters.count { voter in
+            guard let host = hostOfNode[voter] else { return false }
+            return condition(host.disk) || host.diskBeforeDamage.map(condition) == true
         }
-        return votes > voters.count / 2
+        return count > voters.count / 2
     }
 
     private func elected(_ view: ReplicaView, _ host: SimulatedHost, _ voters: [NodeID], _ before: [NodeID]) {
-        log("node \(host.node!) leads group \(view.group) in term \(view.term)")
+        log("node \(host.name) leads group \(view.group) in term \(view.term)")
         // The last entry is the first of its own term.
         if view.lastIndex.rawValue > view.commit.rawValue + 1 { tally.note(hazard: .olderTerms) }
         let leader = CommitWatch.Leader(host: host.number, start: host.starts)
         if let problem = watch.lead(view.group, view.term, leader) { fail(problem) }
-        // Members may have changed in the same turn.
-        guard !isElected(view, host, by: voters), !isElected(view, host, by: before) else { return }
+        // Votes must be on the voters' disks (Raft, figure 2). Members may have changed in the same turn.
+        func hasVote(_ disk: SimulatedDisk) -> Bool { disk.hasVote(view.group, view.term, host.node) }
+        guard !isMajority(of: voters, where: hasVote), !isMajority(of: before, where: hasVote) else { return }
         fail(
-            "node \(host.node!) leads group \(view.group) in term \(view.term) by votes that no majority of \(voters) has on its disks"
+            "node \(host.name) leads group \(view.group) in term \(view.term) by votes that no majority of \(voters) has on its disks"
         )
     }
 
@@ -217,18 +203,18 @@ extension Simulation {
         let (group, index) = (view.group, view.commit)
         if let checksum = watch.checksum(group, at: index) {
             if checksum != view.checksum {
-                fail("node \(host.node!) has committed another entry \(index) of group \(group) than others have")
+                fail("node \(host.name) has committed another entry \(index) of group \(group) than others have")
             }
             return
         }
         // Members may have changed in the same turn: the majority is one of those before or after.
-        guard isDurable(group, index, view.checksum, by: voters) || isDurable(group, index, view.checksum, by: before)
-        else {
+        func hasEntry(_ disk: SimulatedDisk) -> Bool { disk.contains(group, index, view.checksum) }
+        guard isMajority(of: voters, where: hasEntry) || isMajority(of: before, where: hasEntry) else {
             return fail(
-                "node \(host.node!) commits entry \(index) of group \(group) in term \(view.term), which no majority of \(voters) holds durably"
+                "node \(host.name) commits entry \(index) of group \(group) in term \(view.term), which no majority of \(voters) has on its disks"
             )
         }
-        let known = LogIndex(UInt64(watch.count(group)))
+        let known = watch.end(group)
         defer { checkOwnTerm(view, wasLeader) }
         for candidate in hosts where !candidate.isDamaged {
             guard let disk = candidate.disk.groups[group], disk.before.index <= known,
@@ -249,19 +235,5 @@ extension Simulation {
         fail(
             "the leader of group \(view.group) in term \(view.term) commits entry \(entry.index) of term \(entry.term) by count"
         )
-    }
-
-    /// Whether a majority of `voters` holds the entry durably, or did so until a fault destroyed its disk.
-    private func isDurable(_ group: GroupID, _ index: LogIndex, _ checksum: UInt64, by voters: [NodeID]) -> Bool {
-        var holders = 0
-        for voter in voters {
-            guard let number = hostOfNode[voter] else { continue }
-            if hosts[number].disk.holds(group, index, checksum)
-                || hosts[number].diskBeforeDamage?.holds(group, index, checksum) == true
-            {
-                holders += 1
-            }
-        }
-        return !voters.isEmpty && holders > voters.count / 2
     }
 }

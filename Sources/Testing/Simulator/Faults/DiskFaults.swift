@@ -27,7 +27,7 @@ extension Simulation {
             host.isFull = true
             tally.note(hazard: .fullDisk)
         }
-        continueFault(after: span(200, 2_500)) { _ in for host in hosts { host.empty() } }
+        continueFault(after: span(200, 2_500)) { _ in for host in hosts { host.freeSpace() } }
         return true
     }
 
@@ -84,7 +84,7 @@ extension Simulation {
     /// Copies the disk. The node restarts afterwards, as its peers can only tell the copy from the disk by a later
     /// start.
     func copyDisk(of host: SimulatedHost) -> Bool {
-        guard host.isRunning, !host.isPaused, mayDamage(host), host.disk.identity.node != nil else { return false }
+        guard host.isResponsive, mayDamage(host) else { return false }
         host.image = host.disk
         crash(host, isNoticed: true, because: "its disk is copied")
         restart(host, after: span(1, 60))
@@ -98,26 +98,23 @@ extension Simulation {
     /// unreachable.
     private func isolateEntries(_ host: SimulatedHost) {
         guard host.isRunning, mayDamage(host), let node = host.node else { return }
-        var away: [Int] = []
+        var away: [SimulatedHost] = []
         for leader in hosts where leader !== host && leader.isRunning {
-            guard
-                let slot = leader.seen.indices.dropFirst().first(where: { slot in
-                    leader.seen[slot].role == .leader && leader.seen[slot].voters.contains(node)
-                        && leader.seen[slot].voters.count > 2
-                })
-            else { continue }
-            let voters = leader.seen[slot].voters
+            let group = leader.seen.dropFirst().first {
+                $0.role == .leader && $0.voters.contains(node) && $0.voters.count > 2
+            }
+            guard let voters = group?.voters else { continue }
             let others = voters.filter { $0 != node && $0 != leader.node }
             let witnesses = others.prefix(voters.count / 2 + 1 - 2)
-            away = [leader.number] + witnesses.compactMap { hostOfNode[$0] }
+            away = [leader] + witnesses.compactMap { hostOfNode[$0] }
             let left = others.dropFirst(witnesses.count).compactMap { hostOfNode[$0] }
-            cut(left.flatMap { both(leader, hosts[$0]) }, for: .milliseconds(500))
+            partition(left.flatMap { both(leader, $0) }, for: .milliseconds(500))
             break
         }
         continueFault(after: span(100, 450)) { $0.restoreCopy(host, away) }
     }
 
-    private func restoreCopy(_ host: SimulatedHost, _ away: [Int]) {
+    private func restoreCopy(_ host: SimulatedHost, _ away: [SimulatedHost]) {
         guard host.isRunning, mayDamage(host), let image = host.image,
             image.identity.starts.count < host.disk.identity.starts.count,
             hosts.contains(where: { !$0.isGone && $0.hasMet(host, after: image) })
@@ -134,14 +131,10 @@ extension Simulation {
         if broken.contains(.acceptOldImage) { host.disk.identity.starts = newest }
         tally.note(.oldImage)
         tally.note(hazard: .amnesia)
-        for number in away {
-            for other in hosts where !away.contains(other.number) {
-                cut(both(hosts[number], other), for: span(1_500, 2_500))
-            }
-        }
+        let others = hosts.filter { other in !away.contains { $0 === other } }
+        for one in away { for other in others { partition(both(one, other), for: span(1_500, 2_500)) } }
         // The nodes that it will meet may only know the disk's last process from what they stored.
-        for other in hosts
-        where other !== host && !away.contains(other.number) && other.isRunning && !other.isPaused && chance(1, of: 3) {
+        for other in others where other !== host && other.isResponsive && chance(1, of: 3) {
             crash(other, isNoticed: true, because: "its machine restarts")
             restart(other, after: span(5, 100))
         }
@@ -161,7 +154,7 @@ extension Simulation {
     func corruptState() {
         for host in hosts where host.isRunning && !host.isDamaged && !host.runsOlderCode {
             for (group, disk) in host.disk.groups.sorted(by: { $0.key < $1.key }) where group != .directory {
-                for (entity, state) in disk.tables.states.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
+                for (entity, state) in disk.tables.sortedStates
                 where !state.isQuarantined && !Self.isErasable(entity) && isMadeByNewest(entity, group) {
                     var wrong = state
                     let text = state.state.text
@@ -170,10 +163,9 @@ extension Simulation {
                         ? text.replacing(#""rung":"#, with: #""rung":9"#) : String(text.dropLast()) + #","rung":9}"#
                     wrong.state = Array(changed.utf8)
                     host.disk.groups[group]!.tables.states[entity] = wrong
-                    wrongState = WrongState(
-                        host: host.number, group: group, entity: entity, start: LogIndex(UInt64(watch.count(group))))
+                    wrongState = WrongState(host: host.number, group: group, entity: entity, start: watch.end(group))
                     tally.note(.wrongState)
-                    log("node \(host.node!) has come to a wrong state of \(entity.text)")
+                    log("node \(host.name) has a wrong state of \(entity.text)")
                     return
                 }
             }
@@ -198,7 +190,7 @@ extension Simulation {
     var isWrongStateCompared: Bool {
         guard let wrongState else { return true }
         guard let end = wrongState.end else {
-            self.wrongState!.end = LogIndex(UInt64(watch.count(wrongState.group)))
+            self.wrongState!.end = watch.end(wrongState.group)
             return false
         }
         return hosts.contains { ($0.engine?.comparedThrough(wrongState.group) ?? .zero) >= end }

@@ -62,39 +62,40 @@ public struct Mutation: Sendable {
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
         Mutation("vote-twice", .voteTwice, 1_972, "one vote a term", faults: [.crash, .delay]),
         Mutation("vote-for-shorter-log", .voteForShorterLog, 11, "no vote for a log that is less up to date"),
-        Mutation("keep-divergent-tail", .keepDivergentTail, 48, "what contradicts the leader's log is cut off"),
         Mutation(
-            "accept-any-previous", .acceptAnyPrevious, 77, "entries are taken only after one that is the leader's"),
+            "keep-divergent-tail", .keepDivergentTail, 48, "entries that conflict with the leader's log are truncated"),
+        Mutation(
+            "accept-any-previous", .acceptAnyPrevious, 77, "entries are accepted only if the previous one matches"),
         Mutation("change-two-members", .changeTwoMembers, 108, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
             faults: [.leaderLeaves]),
         Mutation(
-            "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only what it has as its leader has it"),
+            "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only entries that match its leader's"),
         Mutation("count-other-terms", .countOtherTerms, 170, "only answers of the leader's own term count"),
         Mutation(
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
-            "keep-leading-in-new-term", .keepLeadingInNewTerm, 9, "a leader that hears of a newer term steps down"),
+            "keep-leading-in-new-term", .keepLeadingInNewTerm, 9, "a leader that sees a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint holds the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint has the sessions and their replies",
             faults: [.crashAll]),
-        Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint holds the request keys and their replies"),
+        Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint has the request keys and their replies"),
         Mutation(
-            "execute-expired-session", .executeExpiredSession, 5, "a forgotten session is never taken for a new one"),
+            "execute-expired-session", .executeExpiredSession, 5, "a forgotten session is never treated as a new one"),
         Mutation("tell-uncommitted", .tellUncommitted, 3, "nothing uncommitted is shown to anyone"),
         Mutation("decide-retry-again", .decideRetryAgain, 4, "a retry waits for its original"),
         Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
         Mutation("keep-lost-proposals", .keepLostProposals, 95, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("take-any-place", .takeAnyPlace, 21, "a session begins only at a place that its shard has given"),
+        Mutation("take-any-place", .takeAnyPlace, 21, "a session's epoch comes from its shard"),
         Mutation(
-            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 14, "a checkpoint that is taken in brings its request ids"),
+            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 14, "an installed checkpoint brings its request ids"),
     ]
 
     private static let engine: [Mutation] = [
@@ -105,7 +106,7 @@ public struct Mutation: Sendable {
             "answer-by-index", .answerByIndexAlone, 75, "a caller is answered from its own entry, by index and term"),
         Mutation(
             "reuse-forward-numbers", .reuseForwardNumbers, 11_479,
-            "the number of a passed-on request is never used again",
+            "the number of a forwarded request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
         Mutation(
@@ -121,28 +122,28 @@ public struct Mutation: Sendable {
             "give-up-while-member", .giveUpWhileMember, 8,
             "a replica is given up only when its group went on without it"),
         Mutation(
-            "born-again", .bornAgain, 104, "a replica that was given up is not born again with its first members",
+            "born-again", .bornAgain, 104, "a retired replica is not recreated with its group's first members",
             faults: [.move, .move]),
         Mutation(
             "forget-promise", .forgetPromise, 104,
             "a replica that comes back votes for no log without what its predecessor acknowledged",
             faults: [.move, .move]),
         Mutation(
-            "forget-tombstone", .forgetTombstone, 104, "what a given-up replica voted is remembered",
+            "forget-tombstone", .forgetTombstone, 104, "a retired replica's vote is remembered",
             faults: [.move, .move]),
-        Mutation("ignore-full-disk", .ignoreFullDisk, 7, "a full disk takes no new command", faults: [.fullDisks]),
+        Mutation("ignore-full-disk", .ignoreFullDisk, 7, "a full disk accepts no new command", faults: [.fullDisks]),
         Mutation(
             "obey-unsafe-orders", .obeyUnsafeOrders, 1,
             "members change only while enough others are alive and caught up"),
         Mutation(
             "keep-forwarded", .keepForwarded, 2,
-            "a request in a silent node's hands follows its shard to the next owner"),
+            "a request forwarded to a silent node is sent to the next owner"),
         Mutation(
             "trust-after-reroute", .trustAfterReroute, 4_534,
-            "nothing is said not to have happened while another node has a copy of it", faults: [.pause, .fullDisks]),
+            "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
-        Mutation("drop-truncation", .dropTruncation, 48, "a cut log is cut on disk as well"),
+        Mutation("drop-truncation", .dropTruncation, 48, "a truncation is written to disk"),
     ]
 
     private static let zones: [Mutation] = [
@@ -169,8 +170,7 @@ public struct Mutation: Sendable {
             "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
         Mutation(
             "campaign-while-frozen", .campaignWhileFrozen, 468, "a frozen replica does not campaign",
-            faults: [.recovery]
-        ),
+            faults: [.recovery]),
         Mutation(
             "accept-other-lineage", .acceptOtherLineage, 6, "nodes of different lineage refuse each other",
             faults: [.recovery]),
@@ -179,28 +179,27 @@ public struct Mutation: Sendable {
 
     private static let executions: [Mutation] = [
         Mutation(
-            "ignore-suspects", .ignoreSuspects, 6, "what a process may have crashed of is tried before it is executed",
+            "ignore-suspects", .ignoreSuspects, 6, "a request that may have crashed a process is first tried in a fork",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 40, "a copy that somebody killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 40, "a fork that was killed proves nothing",
             faults: [.poison]),
     ]
 
     private static let work: [Mutation] = [
         Mutation(
-            "forget-work", .forgetWork, 22, "a checkpoint holds messages, timers and effects that are not done",
-            faults: [.crashAll],
-            load: .purses),
+            "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
+            faults: [.crashAll], load: .purses),
         Mutation(
-            "forget-lanes", .forgetLanes, 330, "a checkpoint holds what was taken of other shards", faults: [.crashAll],
-            load: .purses),
+            "forget-lanes", .forgetLanes, 330, "a checkpoint has the numbers of messages from other shards",
+            faults: [.crashAll], load: .purses),
         Mutation("send-unnumbered", .sendUnnumbered, 2, "a message has one number in all attempts", load: .purses),
         Mutation(
-            "follow-up-apart", .followUpApart, 1, "what follows on an answer completes the message in the same entry",
+            "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",
             load: .purses),
         Mutation(
             "acknowledge-early", .acknowledgeEarly, 38,
-            "a receiver forgets what it said only once its sender has completed it", load: .purses),
+            "a receiver keeps its answer until the sender has completed the message", load: .purses),
         Mutation(
             "send-all-at-once", .sendAllAtOnce, 69, "messages of one entity to another arrive in order",
             load: .purses),
@@ -210,25 +209,24 @@ public struct Mutation: Sendable {
             "serve-any-version", .serveAnyVersion, 5, "one version of a kind's code serves a shard at a time",
             load: .purses),
         Mutation(
-            "trust-states", .trustStates, 2, "replicas that come to different states are found and repaired",
-            faults: [.wrongState],
-            load: .purses),
+            "trust-states", .trustStates, 2, "replicas with different states are found and repaired",
+            faults: [.wrongState], load: .purses),
         Mutation(
             "decide-behind-activation", .decideBehindActivation, 56,
-            "older code decides nothing behind the entry that activates newer", faults: [.earlyActivation],
+            "older code decides nothing after newer code is activated", faults: [.earlyActivation],
             load: .purses),
     ]
 
     private static let journal: [Mutation] = [
         Mutation("report-before-flush", .reportBeforeFlush, 3, "a batch is reported when it is flushed"),
         Mutation(
-            "keep-torn-batch", .keepTornBatch, 2_994, "a batch is there as a whole or not at all",
+            "keep-torn-batch", .keepTornBatch, 2_994, "a batch is atomic",
             faults: [.crashAll, .slowDisk]),
         Mutation(
             "go-on-after-write-error", .goOnAfterWriteError, 113, "after an error of write or flush the process ends",
             faults: [.writeError, .crashAll]),
         Mutation("skip-checksums", .skipChecksums, 57, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is turned away", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is refused", faults: [.oldImage]),
     ]
 }

@@ -41,7 +41,7 @@ extension Simulation {
     /// read it from this one.
     func probeForStaleReads(_ host: SimulatedHost) {
         guard isChaos, host.isRunning else { return }
-        let others = hosts.filter { $0 !== host && $0.isRunning && !$0.isPaused }
+        let others = hosts.filter { $0 !== host && $0.isResponsive }
         for number in callers.indices
         where callers[number].isObserver && callers[number].operation == nil && callers[number].required.isEmpty {
             guard let other = pick(others) else { return }
@@ -55,7 +55,7 @@ extension Simulation {
     }
 
     private func entity(ledBy host: SimulatedHost) -> [UInt8] {
-        let names = (0..<scenario.entities).map { Array("c\($0)".utf8) }.filter { name in
+        let names = scenario.entityIDs.filter { name in
             guard let group = watch.group(of: name) else { return false }
             return Int(group.rawValue) < host.seen.count && host.seen[Int(group.rawValue)].role == .leader
         }
@@ -69,21 +69,21 @@ extension Simulation {
         running.count > 1 && strikeProcess { one in fault(one, running.filter { $0 !== one }) }
     }
 
-    func cutOff(_ one: SimulatedHost, from others: [SimulatedHost]) {
-        cut(others.flatMap { both(one, $0) }, for: span(100, 2_000))
+    func isolate(_ one: SimulatedHost, from others: [SimulatedHost]) {
+        partition(others.flatMap { both(one, $0) }, for: span(100, 2_000))
         attract(to: one)
     }
 
-    func cutOneWay(_ one: SimulatedHost, from others: [SimulatedHost]) {
+    func partitionOneWay(_ one: SimulatedHost, from others: [SimulatedHost]) {
         let victims = chance(1, of: 2) ? others : others.filter { _ in chance(1, of: 2) }
         let isInbound = chance(1, of: 2)
         if isInbound { attract(to: one) }
-        cut(victims.map { isInbound ? pair($0, one) : pair(one, $0) }, for: span(100, 2_000))
+        partition(victims.map { isInbound ? ($0, one) : (one, $0) }, for: span(100, 2_000))
         tally.note(hazard: .partialPartition)
     }
 
-    func cutOneLink(_ one: SimulatedHost, to others: [SimulatedHost]) {
-        cut(both(one, generator.pick(others)), for: span(100, 2_000))
+    func partitionOneLink(_ one: SimulatedHost, to others: [SimulatedHost]) {
+        partition(both(one, generator.pick(others)), for: span(100, 2_000))
         tally.note(hazard: .partialPartition)
     }
 
@@ -91,20 +91,17 @@ extension Simulation {
         for other in others where chance(1, of: 2) { disconnect(one, other, within: .milliseconds(20)) }
     }
 
-    func cutHalves() -> Bool {
+    func partitionHalves() -> Bool {
         let left = running.filter { _ in chance(1, of: 2) }
         let right = running.filter { host in !left.contains { $0 === host } }
-        cut(left.flatMap { one in right.flatMap { both(one, $0) } }, for: span(100, 2_000))
+        partition(left.flatMap { one in right.flatMap { both(one, $0) } }, for: span(100, 2_000))
         return running.count > 1
     }
 
-    func cutAll() -> Bool {
-        for host in running { cut(running.filter { $0 !== host }.map { pair(host, $0) }, for: span(200, 2_000)) }
+    func isolateAll() -> Bool {
+        for host in running { partition(running.filter { $0 !== host }.map { (host, $0) }, for: span(200, 2_000)) }
         return running.count > 1
     }
-
-    private func pair(_ from: SimulatedHost, _ to: SimulatedHost) -> Int { Network.pair(from.number, to.number) }
-    func both(_ one: SimulatedHost, _ other: SimulatedHost) -> [Int] { [pair(one, other), pair(other, one)] }
 
     // MARK: Processes and clocks
 
@@ -185,14 +182,14 @@ extension Simulation {
 
     func addMember() -> Bool {
         guard hosts.count < min(Network.hostsMax - 2, scenario.nodes + 3) else { return false }
-        operatorTasks.ask(.join(host: addHost().number))
+        joinNewHost()
         return true
     }
 
     func removeMember() -> Bool {
         guard members.count > 3, let member = pick(members) else { return false }
         operatorTasks.ask(.remove(member))
-        if chance(1, of: 2), hosts.count < Network.hostsMax - 2 { operatorTasks.ask(.join(host: addHost().number)) }
+        if chance(1, of: 2), hosts.count < Network.hostsMax - 2 { joinNewHost() }
         return true
     }
 

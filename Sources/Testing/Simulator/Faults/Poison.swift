@@ -8,7 +8,7 @@ internal import HoldfastShards
 ///
 /// Callers may or may not know that a process was lost, as over HTTP. So the nodes' own knowledge must protect the next
 /// process.
-struct Poison {
+final class Poison {
     let number: Int
     let entity: [UInt8]
     let isCommand: Bool
@@ -22,7 +22,11 @@ struct Poison {
     /// The machines that were not connected to the first process that crashed, and so did not see its end.
     var unaware: [Int] = []
 
-    /// The callers' tokens begin lower, the operator's higher.
+    init(number: Int, entity: [UInt8], isCommand: Bool) {
+        (self.number, self.entity, self.isCommand) = (number, entity, isCommand)
+    }
+
+    /// The upper bits of tokens: above those of callers, below those of readers and the operator.
     static let tokens: UInt64 = 0xF000
     var token: UInt64 { (Self.tokens + UInt64(number)) << 40 | attempt }
     var payload: [UInt8] { Array((isCommand ? #"{"by":1,"poison":\#(number)}"# : #"{"poison":\#(number)}"#).utf8) }
@@ -40,8 +44,6 @@ struct Poison {
                 kind: kind, entity: entity, name: "balance", payload: payload, consistency: .linearizable,
                 attempt: knowsOfLoss ? .afterLoss : .first))
     }
-
-    static func isPoison(_ payload: [UInt8]) -> Bool { payload.text.contains("poison") }
 }
 
 /// Checks what a process is about to execute, like `ExecutionFile`, and crashes it if it is poison.
@@ -54,7 +56,7 @@ final class PoisonRecorder: ExecutionRecorder {
         _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?
     ) {
         begun = nil
-        guard Poison.isPoison(payload) else { return }
+        guard payload.text.contains("poison") else { return }
         begun = LastExecution(
             Execution(step, kind: kind, entity: entity, name: name, payload: Execution.digest(payload)),
             request: request)
@@ -74,43 +76,44 @@ extension Simulation {
     func startPoisons() {
         for number in 0..<Int.random(in: 1...2, using: &generator) {
             poisons.append(Poison(number: number, entity: entity(), isCommand: chance(1, of: 2)))
-            schedulePoison(number, after: span(1_200, 3_000))
+            schedule(poisons[number], after: span(1_200, 3_000))
         }
     }
 
     /// Sends it later, unless another attempt comes first.
-    private func schedulePoison(_ number: Int, after span: Span) {
-        continueFault(after: span) { [attempt = poisons[number].attempt] in
-            if $0.poisons[number].attempt == attempt { $0.sendPoison(number) }
-        }
+    private func schedule(_ poison: Poison, after span: Span) {
+        continueFault(after: span) { [attempt = poison.attempt] in if poison.attempt == attempt { $0.send(poison) } }
     }
 
-    private func sendPoison(_ number: Int) {
-        poisons[number].attempt += 1
+    /// Makes earlier attempts obsolete, and schedules the next one.
+    private func retry(_ poison: Poison, after span: Span) {
+        poison.attempt += 1
+        schedule(poison, after: span)
+    }
+
+    private func send(_ poison: Poison) {
         let host = generator.pick(hosts)
-        schedulePoison(number, after: host.isRunning ? span(1_600, 2_500) : span(5, 60))
+        retry(poison, after: host.isRunning ? span(1_600, 2_500) : span(5, 60))
         guard host.isRunning, host.node != nil else { return }
         tally.note(.poison)
-        let (request, token) = (poisons[number].request(runtime.name), poisons[number].token)
+        let (request, token) = (poison.request(runtime.name), poison.token)
         after(.zero, in: host) { run in run.turn(host) { $0.request(request, token: token) } }
     }
 
     func poisonAnswered(_ token: UInt64, _ response: Response) {
-        let number = Int(token >> 40) - Int(Poison.tokens)
-        guard poisons.indices.contains(number), poisons[number].token == token else { return }
+        guard let poison = poisons.first(where: { $0.token == token }) else { return }
         guard case .failed(let failure) = response else {
             return fail("a request whose execution crashes processes was answered: \(response)")
         }
         if failure.outcome == .invalid, failure.failure.code != .unknownKind {
             guard failure.failure.code == .fatal else {
-                return fail("poison \(number) was refused: \(failure.failure)")
+                return fail("poison \(poison.number) was refused: \(failure.failure)")
             }
             tally.note(hazard: .trappingCode)
             // Another client sends the same request soon.
-            poisons[number].knowsOfLoss = false
+            poison.knowsOfLoss = false
         }
-        poisons[number].attempt += 1
-        schedulePoison(number, after: span(20, 400))
+        retry(poison, after: span(20, 400))
     }
 
     /// The host's process has executed poison, so its turn did not end.
@@ -121,27 +124,22 @@ extension Simulation {
     private func poisoned(_ host: SimulatedHost, by execution: LastExecution) {
         host.fatalExecution = nil
         host.lastExecution = execution
-        for number in poisons.indices where Execution.digest(poisons[number].payload) == execution.execution.payload {
-            poisons[number].deaths += 1
-            if chance(1, of: 2) { poisons[number].knowsOfLoss = true }
-            poisons[number].attempt += 1
-            schedulePoison(number, after: span(1, 40))
-            if poisons[number].deaths == 1 {
-                poisons[number].faultsBefore = faultCount
-                poisons[number].unaware = hosts.indices.filter {
-                    $0 != host.number && !network.isUp($0, host.number) && !network.isUp(host.number, $0)
-                }
+        for poison in poisons where Execution.digest(poison.payload) == execution.execution.payload {
+            poison.deaths += 1
+            if chance(1, of: 2) { poison.knowsOfLoss = true }
+            retry(poison, after: span(1, 40))
+            if poison.deaths == 1 {
+                poison.faultsBefore = faultCount
+                poison.unaware = hosts.filter { $0 !== host && !network.isUp(between: $0, and: host) }.map(\.number)
             }
-            // Nodes tell each other by messages what crashed a process. With faults in between, the messages may be
-            // lost, and a second process may crash. So may an unaware one. (Known gaps; docs/internals/testing.md.)
-            let isKnownGap = poisons[number].faultsBefore < faultCount || poisons[number].unaware.contains(host.number)
-            guard poisons[number].deaths == 1 || isKnownGap else {
-                return fail(
-                    "a second process crashed of the same \(poisons[number].isCommand ? "command" : "query"), node \(host.node!)"
-                )
+            // A second process may crash if a fault lost the report of the first crash, or if it is unaware. See "Known
+            // gaps" in docs/internals/testing.md.
+            let isKnownGap = poison.faultsBefore < faultCount || poison.unaware.contains(host.number)
+            guard poison.deaths == 1 || isKnownGap else {
+                return fail("the same \(poison.isCommand ? "command" : "query") crashed a second node, \(host.name)")
             }
         }
-        crash(host, isNoticed: true, because: "of what it executed")
+        crash(host, isNoticed: true, because: "it executed poison")
         restart(host, after: span(50, 800))
     }
 

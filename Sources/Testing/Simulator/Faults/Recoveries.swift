@@ -12,14 +12,14 @@ struct SimulatedRecovery {
     /// The nodes named as lost; nil while there is nothing to do.
     var named: Set<NodeID>?
     var surveys: [NodeID: Survey] = [:]
-    /// Groups that lost committed entries: their callers saw what no longer happened.
-    var setBack: Set<GroupID> = []
+    /// Groups that lost committed entries, whose effects callers may have seen.
+    var rolledBack: Set<GroupID> = []
 }
 
 /// Loses machines for good, recovers the cluster amid the other faults, and checks the report against the committed
 /// logs (hazard lost-majority).
 extension Simulation {
-    /// Any machines but one. They are cut off first, so that they have entries that the others lack.
+    /// Loses any machines but one. They are partitioned first, so that they have entries that the others lack.
     func loseMachines() {
         let up = hosts.filter { $0.engine?.isReady == true && $0.disk.groups.count > 1 }
         guard readersWanted == 0, up.count > 1, let kept = pick(up) else {
@@ -27,9 +27,8 @@ extension Simulation {
         }
         let victims = up.filter { $0 !== kept && chance(2, of: 3) }
         for other in up where !victims.contains(where: { $0 === other }) {
-            continueFault(after: span(0, 400)) { run in
-                run.cut(victims.flatMap { run.both($0, other) }, for: .seconds(1))
-            }
+            let directions = victims.flatMap { both($0, other) }
+            continueFault(after: span(0, 400)) { $0.partition(directions, for: .seconds(1)) }
         }
         continueFault(after: span(0, 1_000)) { run in
             if run.recovery.named == nil { run.surveyLater() }
@@ -91,7 +90,7 @@ extension Simulation {
             // The command is interrupted now and then, and a request may be late.
             for (node, request) in plan.requests(source: "simulator") where chance(3, of: 4) {
                 log("recovery: node \(node) gets \(request)")
-                let host = hosts[hostOfNode[node]!]
+                let host = hostOfNode[node]!
                 if case .takeOver = request { checkTakeovers(of: plan) }
                 later(chance(1, of: 6) ? span(0, 300) : .zero) { $0.send(request, to: host) }
             }
@@ -102,7 +101,7 @@ extension Simulation {
         if recovery.named != nil { surveyLater() }
     }
 
-    /// Does what the refusal tells a person to do.
+    /// Follows the advice in the refusal.
     private func follow(_ refusal: RecoveryRefusal, _ named: [NodeID]) {
         switch refusal {
         case .majorityAlive:
@@ -112,11 +111,11 @@ extension Simulation {
         case .silent(let nodes):
             for node in nodes {
                 let file = recovery.surveys.values.flatMap(\.members).filter { $0.id == node }.map(\.file).max()
-                let host = hosts.first { $0.disk.identity.file == file } ?? hostOfNode[node].map { hosts[$0] }
+                let host = hosts.first { $0.disk.identity.file == file } ?? hostOfNode[node]
                 // A node that has not stored its number cannot start without the directory.
-                if let host, host.isGone || host.node != node { name(node, host) }
+                if let host, host.isGone || host.node != node { nameAsLost(node, host) }
             }
-        case .notMember(let node) where isEverybodySurveyed: name(node, hosts[hostOfNode[node]!])
+        case .notMember(let node) where isEverybodySurveyed: nameAsLost(node, hostOfNode[node]!)
         case .unknown(let node): recovery.named?.remove(node)
         case .noDirectory where isEverybodySurveyed:
             // Only a backup would help.
@@ -131,14 +130,14 @@ extension Simulation {
         hosts.filter { !$0.isGone }.compactMap(\.node).allSatisfy { recovery.surveys[$0] != nil }
     }
 
-    private func name(_ node: NodeID, _ host: SimulatedHost) {
+    private func nameAsLost(_ node: NodeID, _ host: SimulatedHost) {
         lose(host)
         recovery.named?.insert(node)
     }
 
     private func addMachine() {
         guard hosts.count < Network.hostsMax, !hosts.contains(where: { $0.node == nil && !$0.isGone }) else { return }
-        operatorTasks.ask(.join(host: addHost().number))
+        joinNewHost()
     }
 
     private func recovered() {
@@ -155,7 +154,7 @@ extension Simulation {
     // MARK: Checks
 
     private func checkNeed(of plan: RecoveryPlan) {
-        let logs = recovery.surveys.keys.compactMap { hosts[hostOfNode[$0]!].engine?.raft(of: .directory) }
+        let logs = recovery.surveys.keys.compactMap { hostOfNode[$0]!.engine?.raft(of: .directory) }
         guard !plan.hasBegun, plan.record.takeovers.count == 1, let voters = logs.first?.configuration.voters,
             logs.allSatisfy({ $0.configuration.voters == voters && !$0.isFrozen }),
             2 * logs.count(where: { voters.contains($0.node) }) > voters.count
@@ -177,35 +176,35 @@ extension Simulation {
         for takeover in record.takeovers { check(takeover, epoch: record.epoch) }
         // Shards whose registration is lost.
         for slot in watch.logs.indices.dropFirst(plan.kinds.reduce(1) { $0 + $1.shards }) {
-            setBack(GroupID(UInt32(slot)), to: 0)
+            rollBack(GroupID(UInt32(slot)), to: 0)
         }
     }
 
     private func check(_ takeover: Takeover, epoch: UInt64) {
         let (group, committed) = (takeover.group, watch.log(takeover.group))
-        let source = hosts[hostOfNode[takeover.node]!].disk
+        let source = hostOfNode[takeover.node]!.disk
         let end = source.groups[group]?.last ?? SimulatedDisk.Position()
         // An earlier request has arrived since the survey.
         guard end.term.epoch < epoch else { return }
-        let kept = committed.prefix { source.holds(group, $0.index, $0.checksum) }.count
+        let kept = committed.prefix { source.contains(group, $0.index, $0.checksum) }.count
         guard end.index == takeover.kept, kept >= takeover.committed.rawValue,
             kept == committed.count || !takeover.isComplete
         else { return fail("\(takeover) keeps \(end.index) entries, and \(kept) of \(committed.count) committed ones") }
         for host in hosts where !host.isGone {
             guard let disk = host.disk.groups[group] else { continue }
-            if disk.term.epoch < epoch { fail("\(takeover) begins before the disk of node \(host.node!) is frozen") }
+            if disk.term.epoch < epoch { fail("\(takeover) begins before the disk of node \(host.name) is frozen") }
             if disk.last.term == end.term, disk.last.index > end.index {
-                fail("\(takeover) drops entries that node \(host.node!) has")
+                fail("\(takeover) drops entries that node \(host.name) has")
             }
         }
-        if kept < committed.count { setBack(group, to: kept) }
+        if kept < committed.count { rollBack(group, to: kept) }
     }
 
-    private func setBack(_ group: GroupID, to count: Int) {
+    private func rollBack(_ group: GroupID, to count: Int) {
         log("recovery: group \(group) keeps \(count) of \(watch.count(group)) committed entries")
         tally.note(hazard: .lostMajority)
-        recovery.setBack.insert(group)
-        watch.setBack(group, to: count)
+        recovery.rolledBack.insert(group)
+        watch.rollBack(group, to: count)
         for number in callers.indices {
             callers[number].operation?.floor = 0
             callers[number].operation?.history?.committed = .zero
@@ -213,7 +212,7 @@ extension Simulation {
     }
 
     /// Whether a recovery has lost entries of the entity's shard.
-    func isSetBack(_ entity: [UInt8]) -> Bool {
-        !recovery.setBack.isEmpty && watch.group(of: entity).map(recovery.setBack.contains) ?? true
+    func isRolledBack(_ entity: [UInt8]) -> Bool {
+        !recovery.rolledBack.isEmpty && watch.group(of: entity).map(recovery.rolledBack.contains) ?? true
     }
 }

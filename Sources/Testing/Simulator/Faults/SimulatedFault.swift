@@ -10,12 +10,12 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     case drop, double, delay, reorder
     /// A frame of an earlier connection arrives after that broke.
     case staleFrame = "stale-frame"
-    // Cuts.
+    // Partitions.
     case cutNode = "cut-node"
     case cutOneWay = "cut-one-way"
     case cutPartial = "cut-partial"
     case cutHalves = "cut-halves"
-    /// Every node is cut off; they come back one by one, in random order.
+    /// Every node is isolated; they come back one by one, in random order.
     case cutAll = "cut-all"
     case reset
     // Processes.
@@ -60,7 +60,7 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     /// Whether the seed's run with counters has it.
     package func isOn(seed: UInt64) -> Bool { Scenario(seed: seed, load: .counters).has(self) }
 
-    /// How a fault comes about. Code that asks `Scenario.has` instead draws within `Simulation.drawing(for:)`.
+    /// How a fault acts. Code elsewhere that checks `Scenario.has` must draw within `Simulation.drawing(for:)`.
     struct Definition {
         /// The share of runs in which it is on.
         var percent = 40
@@ -80,11 +80,11 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
         case .double: Definition(prepare: { $0.doubled = Int.random(in: 1...60, using: &$1) })
         case .delay: Definition(prepare: { $0.frameDelay = $1.milliseconds(1, 40) })
         case .reorder, .staleFrame: Definition()
-        case .cutNode: Definition(strike: { $0.strikeLinks($0.cutOff) })
-        case .cutOneWay: Definition(strike: { $0.strikeLinks($0.cutOneWay) })
-        case .cutPartial: Definition(strike: { $0.strikeLinks($0.cutOneLink) })
-        case .cutHalves: Definition(strike: { $0.cutHalves() })
-        case .cutAll: Definition(strike: { $0.cutAll() })
+        case .cutNode: Definition(strike: { $0.strikeLinks($0.isolate) })
+        case .cutOneWay: Definition(strike: { $0.strikeLinks($0.partitionOneWay) })
+        case .cutPartial: Definition(strike: { $0.strikeLinks($0.partitionOneLink) })
+        case .cutHalves: Definition(strike: { $0.partitionHalves() })
+        case .cutAll: Definition(strike: { $0.isolateAll() })
         case .reset: Definition(strike: { $0.strikeLinks($0.reset) })
         case .crash: Definition(strike: { $0.strikeProcess($0.kill) })
         case .crashAll: Definition(strike: { $0.killAll() })
@@ -114,13 +114,13 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
         case .poison: Definition(percent: 25, load: .counters, start: { $0.startPoisons() })
         case .wrongState:
             Definition(
-                percent: 15, load: .twoVersions, prepare: { scenario, _ in scenario.compareStatesOften() },
+                percent: 15, load: .purses, prepare: { scenario, _ in scenario.compareStatesOften() },
                 start: { $0.continueFault(after: $0.span(2_000, 2_800)) { $0.corruptState() } })
         case .earlyActivation:
             Definition(
-                percent: 15, load: .twoVersions,
+                percent: 15, load: .purses,
                 start: { $0.continueFault(after: $0.span(1_500, 2_500)) { $0.activateEarly() } })
-        case .unknownKind: Definition(percent: 20, load: .twoVersions)
+        case .unknownKind: Definition(percent: 20, load: .purses)
         }
     }
 }

@@ -14,7 +14,7 @@ extension Scenario {
     }
 }
 
-/// Machines in zones, and where replicas and owners must be once the cluster is at rest.
+/// Machines in zones, and where replicas and owners must be once the cluster has settled.
 extension Simulation {
     /// Kills all processes of a zone. They may come back with another name for it.
     func strikeZone() -> Bool {
@@ -29,7 +29,7 @@ extension Simulation {
 
     var misplacement: String? {
         guard scenario.has(.zones) else { return nil }
-        func zone(_ node: NodeID) -> String? { hostOfNode[node].flatMap { hosts[$0].zone } }
+        func zone(_ node: NodeID) -> String? { hostOfNode[node]?.zone }
         let directory = watch.directory
         let zones = Set(directory.membersUp.map { zone($0.id) })
         let voters = directory.directoryVoters

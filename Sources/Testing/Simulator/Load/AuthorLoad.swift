@@ -4,7 +4,7 @@ public import HoldfastEntities
 internal import HoldfastLinearizability
 public import HoldfastPrimitives
 internal import HoldfastProtocol
-public import HoldfastShards
+package import HoldfastShards
 
 /// A load with an author's entities in place of the counters, and the check of its results.
 public struct AuthorLoad: Sendable {
@@ -20,7 +20,6 @@ public struct AuthorLoad: Sendable {
         var ids: [String]
         /// Nil if it only gets messages.
         var command: Draw?
-        /// A query without a name asks for the whole state.
         var query: Draw
 
         package init(runtime: KindRuntime, ids: [String] = [], command: Draw?, query: @escaping Draw) {
@@ -30,30 +29,13 @@ public struct AuthorLoad: Sendable {
 
     let kinds: [Kind]
     let judge: Judge
-    /// An application may have mistakes of its own, and timers that outlast a run.
-    let isApplication: Bool
     /// The code that processes run before their upgrade. During faults, some return to it.
-    public var older: KindRuntime?
-    /// Whether every fourth run has bounds of messages, timers and effects that callers reach.
-    var fillsBacklogs = false
+    var older: KindRuntime?
     /// The first kind, whose feed readers follow.
-    public var runtime: KindRuntime { kinds[0].runtime }
-
-    /// One of the simulator's own loads.
-    public init(
-        runtime: KindRuntime, command: @escaping Draw, query: @escaping Draw,
-        judge: @escaping @Sendable (_ records: [EntryRecord], _ seen: [Observation]) -> String?,
-        older: KindRuntime? = nil
-    ) {
-        kinds = [Kind(runtime: runtime, command: command, query: query)]
-        self.judge = { judge($0[runtime.name] ?? [], $1) }
-        (self.older, isApplication) = (older, false)
-    }
+    var runtime: KindRuntime { kinds[0].runtime }
 
     /// - Precondition: at least one of the kinds has commands.
-    package init(application kinds: [Kind], judge: @escaping Judge) {
-        (self.kinds, self.judge, isApplication) = (kinds, judge, true)
-    }
+    package init(_ kinds: [Kind], judge: @escaping Judge) { (self.kinds, self.judge) = (kinds, judge) }
 
     /// Chooses an operation's kind, entity and message.
     func draw(_ operation: inout Caller.OpenOperation, using generator: inout RandomGenerator) {
@@ -80,14 +62,16 @@ extension Simulation {
         watch.directory.kind(operation.kind)?.group(of: operation.entity)
     }
 
-    /// Work that a removed node still has of a shard does not count.
+    /// Leaves out removed nodes, whose replicas may be stale.
     private var openWork: [(kind: String, work: ShardWork)] {
         hosts.filter { $0.isRunning && !watch.isRemoved($0.node) }.flatMap { $0.engine?.openWork ?? [] }
     }
 
     /// A message, timer or effect that the run waits for.
     var unfinishedWork: String? {
-        let awaited = openWork.filter { $0.work.parked == nil && !(load?.isApplication == true && $0.work.outlastsRun) }
+        let awaited = openWork.filter {
+            $0.work.parked == nil && !(scenario.load == .application && $0.work.outlastsRun)
+        }
         // Only the owner knows why attempts failed.
         guard let (kind, work) = awaited.first(where: { $0.work.problem != nil }) ?? awaited.first else { return nil }
         return "\(work.summary(of: kind)) is not done\(work.problem.map { " (\($0))" } ?? ""),"
@@ -95,7 +79,7 @@ extension Simulation {
 
     /// Work of an application that cannot end, whatever the cluster does.
     var authorsMistake: String? {
-        guard load?.isApplication == true else { return nil }
+        guard scenario.load == .application else { return nil }
         for (kind, work) in openWork {
             if let receiver = work.toKind, !allRuntimes.contains(where: { $0.name == receiver }) {
                 return "\(work.summary(of: kind)) has no receiver, as the workload lacks the kind “\(receiver)”: "
@@ -111,7 +95,7 @@ extension Simulation {
 
     /// Why an application's run does not end although the cluster has recovered.
     var endlessWork: String? {
-        guard load?.isApplication == true, isSettled, callers.allSatisfy({ $0.operation == nil }), let unfinishedWork
+        guard scenario.load == .application, isSettled, callers.allSatisfy({ $0.operation == nil }), let unfinishedWork
         else { return nil }
         return "the cluster has recovered, but \(unfinishedWork) long after the last command. Look for messages in a "
             + "cycle, or a timer that sets itself again in place of `every:`"
@@ -128,14 +112,27 @@ extension ShardWork {
     }
 }
 
+extension EncodedMessage {
+    /// The query for an entity's whole state.
+    package static let wholeState = EncodedMessage(name: "", payload: [])
+}
+
+extension RequestID {
+    /// Equal for all attempts of a request, whatever its client has acknowledged meanwhile.
+    package var identity: RequestID {
+        guard case .session(var request) = self else { return self }
+        request.acknowledgedBelow = 0
+        return .session(request)
+    }
+}
+
 /// A request as its caller saw it, from the first attempt to the answer.
 public struct Observation: Sendable {
     public enum Outcome: Hashable, Sendable {
-        /// With a reply as JSON, by the entity as of a revision: for a command with events, the one that it led to.
+        /// The reply, and the entity's revision after the request.
         case replied(revision: UInt64, json: [UInt8])
-        /// With a refusal as JSON.
         case refused(json: [UInt8])
-        /// The answer was that nothing happened and nothing will.
+        /// The cluster reported that it had no effect, and never will.
         case notCommitted
         case unknown
     }
@@ -155,8 +152,7 @@ public struct Observation: Sendable {
 
     public init(
         entity: [UInt8], message: EncodedMessage, isCommand: Bool, request: RequestID?, invoked: Instant,
-        responded: Instant,
-        outcome: Outcome
+        responded: Instant, outcome: Outcome
     ) {
         self.entity = entity
         self.message = message

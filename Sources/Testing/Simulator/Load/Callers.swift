@@ -8,7 +8,6 @@ internal import HoldfastShards
 
 /// A concurrent caller: sends one operation after the other through its program's client.
 struct Caller {
-    let number: Int
     /// The program that it belongs to.
     let client: Int
     /// The machine that it sends requests to.
@@ -44,8 +43,8 @@ struct Caller {
         var request: RequestID?
         /// Whether it reuses a request id with another payload, which must be refused.
         var isConflict = false
-        /// Whether its session has a place that no shard assigned, as from a wrong clock.
-        var isMisplaced = false
+        /// Whether its session has an epoch that no shard assigned, as from a wrong clock.
+        var hasForgedEpoch = false
         /// The task at the end of the run, repeated until it is done.
         var required: RequiredOperation?
         var invoked: Instant
@@ -58,6 +57,7 @@ struct Caller {
         var ownerLast: LogIndex = .zero
         var ownerCommit: LogIndex = .zero
     }
+
     struct HistoryQuestion {
         var after: UInt64
         var limit: UInt32
@@ -90,12 +90,11 @@ extension Simulation {
         let programs = Int.random(in: 1...scenario.callers, using: &generator)
         for _ in 0..<programs { _ = addClient(isImpatient: chance(1, of: 5)) }
         for number in 0..<scenario.callers {
-            callers.append(Caller(number: number, client: number % programs, usesSession: chance(2, of: 3)))
+            callers.append(Caller(client: number % programs, usesSession: chance(2, of: 3)))
             next(number, after: span(300, 900))
         }
-        for number in scenario.callers..<scenario.callers + 2 {
-            callers.append(
-                Caller(number: number, client: addClient(isImpatient: true), usesSession: false, isObserver: true))
+        for _ in 0..<2 {
+            callers.append(Caller(client: addClient(isImpatient: true), usesSession: false, isObserver: true))
         }
     }
 
@@ -126,7 +125,7 @@ extension Simulation {
             guard chance(1, of: 6) else { return begin(number, .read, on: entity()) }
             return begin(
                 number, .read, on: entity(),
-                HistoryQuestion(
+                Caller.HistoryQuestion(
                     after: UInt64.random(in: 0...20, using: &generator),
                     limit: UInt32.random(in: 1...40, using: &generator),
                     consistency: chance(1, of: 2) ? .local : .linearizable))
@@ -141,34 +140,30 @@ extension Simulation {
     func entity() -> [UInt8] { Array("c\(Int.random(in: 0..<scenario.entities, using: &generator))".utf8) }
     private func limited() -> [UInt8] { Array("limit-\(now.nanoseconds / 1_000_000_000)".utf8) }
 
-    private typealias HistoryQuestion = Caller.HistoryQuestion
-
     private func begin(
-        _ number: Int, _ action: Operation.Action, on entity: [UInt8], _ history: HistoryQuestion? = nil,
+        _ number: Int, _ action: Operation.Action, on entity: [UInt8], _ history: Caller.HistoryQuestion? = nil,
         required: Caller.RequiredOperation? = nil
     ) {
         var operation = Caller.OpenOperation(
-            kind: runtime.name, entity: entity, action: action, request: nil, required: required, invoked: now)
-        operation.history = history
+            kind: runtime.name, entity: entity, action: action, required: required, invoked: now, history: history)
         load?.draw(&operation, using: &generator)
         if case .increment = action, !callers[number].usesSession {
             callers[number].keys += 1
             operation.request = .key(Array("caller-\(number)-\(callers[number].keys)".utf8))
         } else if case .increment = action, isChaos, chance(1, of: 30) {
-            operation.isMisplaced = true
+            operation.hasForgedEpoch = true
             operation.request = .session(
-                SessionRequest(client: generator.next(), opened: placeOfSomeClock(), number: 1, acknowledgedBelow: 1))
+                SessionRequest(client: generator.next(), opened: forgedEpoch(), number: 1, acknowledgedBelow: 1))
         }
         start(number, operation)
     }
 
-    /// A place taken from a clock, or any other value that fits.
-    private func placeOfSomeClock() -> Int64 {
+    /// A time near the current one, or an extreme value.
+    private func forgedEpoch() -> Int64 {
         let hour: Int64 = 3_600_000
         return pick([
             wallTime.milliseconds + Int64.random(in: -30 * hour...30 * hour, using: &generator),
-            Int64.random(in: -2...5, using: &generator), .min,
-            .max - 1, .max,
+            Int64.random(in: -2...5, using: &generator), .min, .max - 1, .max,
         ]) ?? 0
     }
 
@@ -212,33 +207,26 @@ extension Simulation {
 
     /// Records the state of the cluster when an attempt is sent, to check its answer.
     private func noteAttempt(_ number: Int, _ request: Request, to host: SimulatedHost) {
-        observeOwner(number, host)
-        rememberCommitted(number)
-        callers[number].operation!.attempts += 1
-        if case .command(let command) = request { callers[number].operation!.request = command.request }
+        var operation = callers[number].operation!
+        let group = group(of: operation)
+        if let group { observeOwner(of: group, &operation, sentTo: host) }
+        // A read is repeated with each attempt, while a command may be answered by the first.
+        if operation.action == .read || operation.attempts == 0 {
+            operation.floor = watch.values[operation.entity] ?? 0
+            if let group { operation.history?.committed = watch.end(group) }
+        }
+        operation.attempts += 1
+        if case .command(let command) = request { operation.request = command.request }
+        callers[number].operation = operation
     }
 
-    /// Records what is committed. A read is repeated with each attempt, while a command may be answered by the first.
-    private func rememberCommitted(_ number: Int) {
-        let operation = callers[number].operation!
-        guard operation.action == .read || operation.attempts == 0 else { return }
-        callers[number].operation!.floor = watch.values[operation.entity] ?? 0
-        guard operation.history != nil, let group = group(of: operation) else { return }
-        callers[number].operation!.history!.committed = LogIndex(UInt64(watch.count(group)))
-    }
-
-    /// Records the end of the log of the group's leader when an attempt is sent.
-    private func observeOwner(_ number: Int, _ host: SimulatedHost) {
-        let operation = callers[number].operation!
-        guard let group = group(of: operation) else { return }
+    private func observeOwner(of group: GroupID, _ operation: inout Caller.OpenOperation, sentTo host: SimulatedHost) {
         let slot = Int(group.rawValue)
-        let newest = watch.newestTerm(of: group)
         for candidate in hosts where candidate.isRunning && candidate.seen.count > slot {
             let seen = candidate.seen[slot]
             guard seen.role == .leader else { continue }
-            if seen.term == newest {
-                callers[number].operation!.ownerLast = seen.lastIndex
-                callers[number].operation!.ownerCommit = seen.commit
+            if seen.term == watch.newestTerm(of: group) {
+                (operation.ownerLast, operation.ownerCommit) = (seen.lastIndex, seen.commit)
             } else if candidate === host, operation.action == .read {
                 tally.note(hazard: .staleLeader)
             }
@@ -326,7 +314,7 @@ extension Simulation {
             guard let caller = clients[number].callers.removeValue(forKey: call) else {
                 return fail("client \(number) answers a call twice")
             }
-            told(caller, response)
+            callEnded(caller, response)
         case .pause(let call, let pause): after(pause) { $0.resume(call, client: number) }
         case .trouble(let correlation):
             guard let attempt = clients[number].attempts[correlation], chance(1, of: 2) else { return }

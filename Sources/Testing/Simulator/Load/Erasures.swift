@@ -8,7 +8,7 @@ internal import HoldfastRaft
 internal import HoldfastShards
 
 /// An entity that is created to be erased, and its next step.
-struct Erasure {
+final class Erasure {
     enum Stage: Hashable {
         /// The number of commands that are still to be sent, each with its own key.
         case using(Int)
@@ -22,41 +22,44 @@ struct Erasure {
         case done
     }
 
+    let number: Int
     var stage: Stage
     /// The highest revision that an answer had before the erasure.
     var lastSeen: UInt64 = 0
     var receipt: ErasureReceipt?
     var isRevived = false
+
+    init(number: Int, commands: Int) { (self.number, stage) = (number, .using(commands)) }
+
+    var name: String { "\(Simulation.erasablePrefix)\(number)" }
 }
 
 /// Erases entities under every fault: their data must not be on any disk afterwards, and all replicas must have the
 /// same state.
 extension Simulation {
     static let erasablePrefix = "gone"
-    private static func name(_ number: Int) -> [UInt8] { Array("\(erasablePrefix)\(number)".utf8) }
-    private static func key(_ number: Int, _ command: Int) -> [UInt8] { Array("key-of-gone\(number)-\(command)".utf8) }
 
     func startErasures() {
-        guard load?.older != nil else { return }
+        guard scenario.load == .purses else { return }
         for number in 0..<3 {
-            erasures.append(Erasure(stage: .using(Int.random(in: 1...4, using: &generator))))
+            erasures.append(Erasure(number: number, commands: Int.random(in: 1...4, using: &generator)))
             after(span(800, 3_500)) { $0.operatorTasks.ask(.erase(number)) }
         }
     }
 
-    func erasureRequest(_ number: Int) -> Request? {
+    func request(for erasure: Erasure) -> Request? {
         guard let kind = watch.directory.kind(runtime.name) else { return nil }
-        let name = Self.name(number)
+        let name = Array(erasure.name.utf8)
         func command(_ offset: Int) -> Request {
             .command(
                 EntityCommand(
                     kind: kind.name, entity: name, name: "earn", payload: Array(#"{"cents":7}"#.utf8),
-                    request: .key(Self.key(number, offset)), attempt: .again))
+                    request: .key(Array("key-of-\(erasure.name)-\(offset)".utf8)), attempt: .again))
         }
         func question(_ topic: ShardQuestion.Topic) -> Request {
             .shard(ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), topic: topic))
         }
-        switch erasures[number].stage {
+        switch erasure.stage {
         case .using(let left): return command(left)
         case .tracing: return question(.traces(of: name))
         case .erasing(let traces): return question(.erase(name, traces: traces))
@@ -69,61 +72,53 @@ extension Simulation {
     }
 
     /// - Returns: whether all steps are done.
-    func erasureAnswered(_ number: Int, _ response: Response) -> Bool {
-        let stage = erasures[number].stage
-        switch (stage, response) {
+    func advance(_ erasure: Erasure, by response: Response) -> Bool {
+        switch (erasure.stage, response) {
         case (.using(let left), .committed(let committed)):
-            erasures[number].lastSeen = max(erasures[number].lastSeen, committed.revision)
-            erasures[number].stage = left > 1 ? .using(left - 1) : .tracing
+            erasure.lastSeen = max(erasure.lastSeen, committed.revision)
+            erasure.stage = left > 1 ? .using(left - 1) : .tracing
         case (.using(let left), .answered):
-            erasures[number].stage = left > 1 ? .using(left - 1) : .tracing
-        case (.tracing, .document(let body)): erasures[number].stage = .erasing(traces: body)
+            erasure.stage = left > 1 ? .using(left - 1) : .tracing
+        case (.tracing, .document(let body)): erasure.stage = .erasing(traces: body)
         case (.erasing, .document(let body)):
             guard let receipt = try? JSON.decode(ErasureReceipt.self, from: body) else {
                 fail("an erasure was answered with \(body.text)")
                 return true
             }
-            log(
-                "\(Self.name(number).text) is erased by entry \(receipt.index) at revision \(receipt.revision)"
-            )
-            if receipt.revision <= erasures[number].lastSeen {
-                fail("an entity at revision \(erasures[number].lastSeen) is erased at revision \(receipt.revision)")
+            log("\(erasure.name) is erased by entry \(receipt.index) at revision \(receipt.revision)")
+            if receipt.revision <= erasure.lastSeen {
+                fail("an entity at revision \(erasure.lastSeen) is erased at revision \(receipt.revision)")
             }
-            erasures[number].receipt = receipt
-            erasures[number].stage = .retrying
+            erasure.receipt = receipt
+            erasure.stage = .retrying
         case (.erasing, .failed(let failure)):
-            log("\(Self.name(number).text) is not erased: \(failure.failure.message)")
-            erasures[number].stage = .tracing
-        case (.retrying, .failed(let failure)) where failure.failure.code == .erased: erasures[number].stage = .reading
+            log("\(erasure.name) is not erased: \(failure.failure.message)")
+            erasure.stage = .tracing
+        case (.retrying, .failed(let failure)) where failure.failure.code == .erased: erasure.stage = .reading
         // An owner that does not know yet that it was deposed may give the first answer again. The next owner must not.
-        case (.retrying, .committed(let committed)) where committed.index < erasures[number].receipt!.index: break
+        case (.retrying, .committed(let committed)) where committed.index < erasure.receipt!.index: break
         case (.retrying, .committed), (.retrying, .answered):
-            fail("a retry of an erased command of \(Self.name(number).text) took effect")
+            fail("a retry of an erased command of \(erasure.name) took effect")
         case (.reading, .answered(let answered)):
             // A duplicated frame may repeat the erasure before it is committed, and the second one takes a revision, too.
-            if scenario.doubled > 0, answered.revision == erasures[number].receipt!.revision + 1 {
-                erasures[number].receipt!.revision += 1
+            if scenario.doubled > 0, answered.revision == erasure.receipt!.revision + 1 {
+                erasure.receipt!.revision += 1
             }
-            if answered.revision != erasures[number].receipt!.revision
-                || !answered.value.text.contains(#""cents":0"#)
-            {
-                fail(
-                    "an entity that was erased at revision \(erasures[number].receipt!.revision) is \(answered.value.text) at revision "
-                        + "\(answered.revision)")
+            let (erasedAt, state) = (erasure.receipt!.revision, answered.value.text)
+            if answered.revision != erasedAt || !state.contains(#""cents":0"#) {
+                fail("an entity that was erased at revision \(erasedAt) is \(state) at revision \(answered.revision)")
             }
-            let comesAgain = chance(1, of: 3)
-            erasures[number].stage = comesAgain ? .reviving : .done
+            erasure.stage = chance(1, of: 3) ? .reviving : .done
         case (.reviving, .committed(let committed)):
-            if committed.revision != erasures[number].receipt!.revision + 1 {
-                fail(
-                    "an entity that was erased at revision \(erasures[number].receipt!.revision) goes on at \(committed.revision)"
-                )
+            let erasedAt = erasure.receipt!.revision
+            if committed.revision != erasedAt + 1 {
+                fail("an entity that was erased at revision \(erasedAt) continues at \(committed.revision)")
             }
-            erasures[number].isRevived = true
-            erasures[number].stage = .done
-        default: log("\(Self.name(number).text), \(stage), gets: \(response)")
+            erasure.isRevived = true
+            erasure.stage = .done
+        default: log("\(erasure.name), \(erasure.stage), gets: \(response)")
         }
-        return erasures[number].stage == .done
+        return erasure.stage == .done
     }
 
     /// Whether an entity's events may be removed from a journal before others'.
@@ -131,14 +126,13 @@ extension Simulation {
 
     /// No disk with a checkpoint after an erasure may contain data of the erased entity.
     func checkErasures() {
-        for (number, one) in erasures.enumerated() where !one.isRevived {
-            guard let receipt = one.receipt, let group = watch.group(of: Self.name(number)) else { continue }
+        for erasure in erasures where !erasure.isRevived {
+            let entity = Array(erasure.name.utf8)
+            guard let receipt = erasure.receipt, let group = watch.group(of: entity) else { continue }
             for host in hosts where !host.isDamaged && !watch.isRemoved(host.node) {
                 guard let disk = host.disk.groups[group], disk.base.index >= receipt.index else { continue }
-                guard let place = disk.place(of: Self.name(number)) else { continue }
-                return fail(
-                    "\(Self.name(number).text) is erased, and node \(host.node!) has it \(place)"
-                )
+                guard let location = disk.location(of: entity) else { continue }
+                return fail("\(erasure.name) is erased, and node \(host.name) has it \(location)")
             }
         }
     }
@@ -146,7 +140,7 @@ extension Simulation {
 
 extension SimulatedDisk.Group {
     /// Where data of an entity is still found.
-    fileprivate func place(of name: [UInt8]) -> String? {
+    fileprivate func location(of name: [UInt8]) -> String? {
         func has(_ bytes: [UInt8]) -> Bool {
             bytes.count >= name.count
                 && (0...bytes.count - name.count).contains { bytes[$0..<$0 + name.count].elementsEqual(name) }
@@ -163,8 +157,8 @@ extension SimulatedDisk.Group {
             (try? EntryRecord(encoded: $0.payload)).map { scrub.isOf($0.entity) } ?? false
         }
         for index in scrub.entries + older.map(\.index) where index > before.index && index <= last.index {
-            let place = index - before.index - 1
-            if let blank = BlankRecord.payload(erasing: entries[place].payload) { entries[place].payload = blank }
+            let offset = index - before.index - 1
+            if let blank = BlankRecord.payload(erasing: entries[offset].payload) { entries[offset].payload = blank }
         }
         tables.scrub(scrub)
     }
@@ -185,9 +179,9 @@ extension SimulatedDisk.Tables {
         tables.meta = Array(meta.text.replacing(#","hasBlanks":true"#, with: "").utf8)
         for (client, session) in other.sessions {
             guard var own = tables.sessions[client], own.replies.count == session.replies.count else { continue }
-            for (place, reply) in session.replies.enumerated()
-            where reply.reply.outcome.isBlank && reply.reply.index == own.replies[place].reply.index {
-                own.replies[place] = reply
+            for (offset, reply) in session.replies.enumerated()
+            where reply.reply.outcome.isBlank && reply.reply.index == own.replies[offset].reply.index {
+                own.replies[offset] = reply
             }
             tables.sessions[client] = own
         }

@@ -7,13 +7,13 @@ internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Reads all events of the kind: asks one shard after the other, at any node, and remembers its position.
-struct FeedReader {
-    /// Takes the place of a client's number in a token.
+final class FeedReader {
+    /// The upper bits of the first reader's tokens.
     static let tokens: UInt64 = 0xFE00
 
     let number: Int
     /// By shard; nil for the oldest event that still exists.
-    var places: [LogCursor?]
+    var cursors: [LogCursor?]
     var shard = 0
     var asked: Instant?
     var question = EventSelection(start: .oldest, limit: 1)
@@ -22,6 +22,8 @@ struct FeedReader {
     var asksOwner = false
     var events = 0
 
+    init(number: Int, shards: Int) { (self.number, cursors) = (number, Array(repeating: nil, count: shards)) }
+
     var token: UInt64 { (Self.tokens + UInt64(number)) << 40 | attempt }
 }
 
@@ -29,94 +31,90 @@ struct FeedReader {
 extension Simulation {
     func startReaders(_ count: Int) {
         for number in 0..<count {
-            readers.append(FeedReader(number: number, places: Array(repeating: nil, count: scenario.shards)))
-            after(span(100, 900)) { $0.read(number) }
+            let reader = FeedReader(number: number, shards: scenario.shards)
+            readers.append(reader)
+            after(span(100, 900)) { $0.read(reader) }
         }
     }
 
     /// Sends the next request, or repeats one that was not answered.
-    private func read(_ number: Int) {
+    private func read(_ reader: FeedReader) {
         guard phase != .over else { return }
-        after(span(5, 60)) { $0.read(number) }
-        if let asked = readers[number].asked, now - asked < .milliseconds(700) { return }
-        if scenario.settings.unreadEntriesMax > 0 { tellConsumed() }
-        guard !watch.directory.kinds.isEmpty,
-            let host = pick(hosts.filter { $0.isRunning && !$0.isPaused && $0.node != nil })
-        else { return }
-        let shard = readers[number].shard
-        let start = readers[number].places[shard].map { EventSelection.Start.after($0) } ?? .oldest
-        let question = EventSelection(start: start, limit: UInt32.random(in: 1...30, using: &generator))
-        readers[number].question = question
-        readers[number].asked = now
-        readers[number].attempt += 1
-        let request = Request.shard(
-            ShardQuestion(
-                kind: runtime.name, shard: UInt32(shard), topic: .events(question),
-                consistency: readers[number].asksOwner ? .linearizable : .local))
-        let token = readers[number].token
-        turn(host) { $0.request(request, token: token) }
+        after(span(5, 60)) { $0.read(reader) }
+        if let asked = reader.asked, now - asked < .milliseconds(700) { return }
+        if scenario.settings.unreadEntriesMax > 0 { reportConsumed() }
+        guard !watch.directory.kinds.isEmpty, let host = pickMember() else { return }
+        let start = reader.cursors[reader.shard].map { EventSelection.Start.after($0) } ?? .oldest
+        reader.question = EventSelection(start: start, limit: UInt32.random(in: 1...30, using: &generator))
+        reader.asked = now
+        reader.attempt += 1
+        let question = ShardQuestion(
+            kind: runtime.name, shard: UInt32(reader.shard), topic: .events(reader.question),
+            consistency: reader.asksOwner ? .linearizable : .local)
+        turn(host) { $0.request(.shard(question), token: reader.token) }
     }
 
+    private func pickMember() -> SimulatedHost? { pick(hosts.filter { $0.isResponsive && $0.node != nil }) }
+
     /// Reports to a node, as production nodes do regularly, how far all readers have read.
-    private func tellConsumed() {
-        guard let host = pick(hosts.filter { $0.isRunning && !$0.isPaused && $0.node != nil }) else { return }
-        let read = (0..<scenario.shards).map { shard in readers.map { $0.places[shard]?.index ?? .zero }.min() ?? .zero
+    private func reportConsumed() {
+        guard let host = pickMember() else { return }
+        let read = (0..<scenario.shards).map { shard in
+            readers.map { $0.cursors[shard]?.index ?? .zero }.min() ?? .zero
         }
         turn(host) { $0.noteConsumed([runtime.name: read]) }
     }
 
     func readerAnswered(_ token: UInt64, _ response: Response) {
-        let number = Int(token >> 40) - Int(FeedReader.tokens)
+        let reader = readers[Int(token >> 40) - Int(FeedReader.tokens)]
         // A late answer to a request that was repeated.
-        guard readers[number].token == token, readers[number].asked != nil else { return }
-        readers[number].asked = nil
+        guard reader.token == token, reader.asked != nil else { return }
+        reader.asked = nil
         guard case .document(let body) = response else { return }
         guard let page = try? FeedPage(encoded: body) else {
-            return fail("reader \(number) was answered what is no page of events")
+            return fail("reader \(reader.number) got an answer that is not a page of events")
         }
-        let shard = readers[number].shard
+        let shard = reader.shard
         switch page.standing {
         case .there:
-            check(page, of: shard, number)
-            readers[number].places[shard] = page.through
-            readers[number].events += page.events.count
+            check(page, of: shard, reader)
+            reader.cursors[shard] = page.through
+            reader.events += page.events.count
         case .trimmed
         where scenario.settings.retainedEntries != nil && scenario.settings.unreadEntriesMax == 0
-            && readers[number].asksOwner:
-            readers[number].places[shard] = page.through
+            && reader.asksOwner:
+            reader.cursors[shard] = page.through
         case .trimmed, .otherLog:
-            guard !readers[number].asksOwner else {
+            guard !reader.asksOwner else {
                 return fail(
-                    "reader \(number) gets \(page.standing) of shard \(shard) behind \(readers[number].question.start)")
+                    "reader \(reader.number) gets \(page.standing) of shard \(shard) behind \(reader.question.start)")
             }
-            readers[number].asksOwner = true
+            reader.asksOwner = true
             return
         }
-        readers[number].asksOwner = false
-        readers[number].shard = (shard + 1) % scenario.shards
+        reader.asksOwner = false
+        reader.shard = (shard + 1) % scenario.shards
     }
 
     /// Compares a page with the committed log.
-    private func check(_ page: FeedPage, of shard: Int, _ number: Int) {
+    private func check(_ page: FeedPage, of shard: Int, _ reader: FeedReader) {
         guard let kind = watch.directory.kind(runtime.name) else {
-            return fail("reader \(number) was answered before there was a kind")
+            return fail("reader \(reader.number) was answered before there was a kind")
         }
         let log = watch.log(GroupID(kind.firstGroup.rawValue + UInt32(shard)))
         guard page.through.index.rawValue <= log.count else {
-            return fail(
-                "reader \(number) was told of shard \(shard) through entry \(page.through.index), of which \(log.count) are committed"
-            )
+            return fail("reader \(reader.number) got uncommitted entry \(page.through.index) of shard \(shard)")
         }
         var from = LogCursor(index: .zero, term: .zero)
-        if case .after(let place) = readers[number].question.start {
-            from = place
+        if case .after(let cursor) = reader.question.start {
+            from = cursor
         } else if scenario.settings.retainedEntries != nil, let first = page.events.first {
             // Events that were trimmed before may be missing.
             from.index = first.place.index.previous
         }
         // A trimmed shard may have no events left.
         let isTrimmed =
-            scenario.settings.retainedEntries != nil && readers[number].question.start == .oldest && page.events.isEmpty
+            scenario.settings.retainedEntries != nil && reader.question.start == .oldest && page.events.isEmpty
         guard page.through.index >= from.index, !isTrimmed else { return }
         let selection = EventSelection(start: .after(from), limit: EventSelection.limitMax)
         var walk = FeedWalk(selection, from: from)
@@ -131,13 +129,13 @@ extension Simulation {
             expected += Self.events(next).prefix(
                 Int(page.through.passed) - (page.through.index == from.index ? Int(from.passed) : 0))
         }
-        let told = page.events.filter { !Self.isErasable($0.entity) }
+        let received = page.events.filter { !Self.isErasable($0.entity) }
         expected.removeAll { Self.isErasable($0.entity) }
-        guard told == expected,
+        guard received == expected,
             page.through.index == .zero || log[Int(page.through.index.rawValue) - 1].term == page.through.term
         else {
             return fail(
-                "reader \(number) was told \(page.events.count) events of shard \(shard) from \(from) through \(page.through), where "
+                "reader \(reader.number) got \(page.events.count) events of shard \(shard) from \(from) through \(page.through), where "
                     + "\(expected.count) are committed")
         }
     }
@@ -149,21 +147,22 @@ extension Simulation {
     /// Like the journal's reader.
     func feedRead(_ host: SimulatedHost, _ load: JournalRead, _ selection: EventSelection) {
         guard let group = host.disk.groups[load.group] else {
-            return turn(host) { $0.readEnded(load.token, .failed(.overloadedForNow)) }
+            let failure = RequestFailure(.notCommitted, .overloaded, "the replica is gone")
+            return turn(host) { $0.readEnded(load.token, .failed(failure)) }
         }
-        if !broken.contains(.skipChecksums), !group.isSound(0..<group.entries.count) { return damaged(host) }
+        if verifiesChecksums, !group.isSound { return damaged(host) }
         let before = LogCursor(index: group.before.index, term: group.before.term)
-        let place = if case .after(let place) = selection.start { place } else { before }
+        let cursor = if case .after(let cursor) = selection.start { cursor } else { before }
         let page: [UInt8]
-        if place.index < before.index {
+        if cursor.index < before.index {
             page = FeedPage(through: before, isLast: false, standing: .trimmed).encoded()
-        } else if place.index > group.last.index
-            || (place.index > before.index ? group.entry(place.index)?.term : before.term) != place.term
+        } else if cursor.index > group.last.index
+            || (cursor.index > before.index ? group.entry(cursor.index)?.term : before.term) != cursor.term
         {
-            page = FeedPage(through: place, isLast: false, standing: .otherLog).encoded()
+            page = FeedPage(through: cursor, isLast: false, standing: .otherLog).encoded()
         } else {
-            var walk = FeedWalk(selection, from: place)
-            for entry in group.entries where entry.index > place.index && entry.index <= load.through && !walk.isFull {
+            var walk = FeedWalk(selection, from: cursor)
+            for entry in group.entries where entry.index > cursor.index && entry.index <= load.through && !walk.isFull {
                 walk.take(entry)
             }
             page = walk.encodedPage(through: load.through)
@@ -172,16 +171,15 @@ extension Simulation {
     }
 
     func tracesRead(_ host: SimulatedHost, _ load: JournalRead, of entity: [UInt8]) {
+        let group = host.disk.groups[load.group]
         var traces = ShardMachine.Traces(
-            through: load.through.rawValue, entries: [], keys: [],
-            first: host.disk.groups[load.group]?.before.index.next ?? .zero)
-        for entry in host.disk.groups[load.group]?.entries ?? []
-        where entry.index <= load.through && entry.type == .record {
-            guard let record = try? EntryRecord(encoded: entry.payload), record.entity == entity else { continue }
+            through: load.through.rawValue, entries: [], keys: [], first: group?.before.index.next ?? .zero)
+        for entry in group?.entries ?? [] where entry.index <= load.through {
+            guard let record = entry.decodedRecord, record.entity == entity else { continue }
             traces.entries.append(entry.index.rawValue)
             if case .key(let key)? = record.request { traces.keys.append(key) }
         }
-        traces.keys += host.disk.groups[load.group]?.tables.keys.keys.filter { $0.entity == entity }.map(\.key) ?? []
+        traces.keys += group?.tables.keys.keys.filter { $0.entity == entity }.map(\.key) ?? []
         guard let body = try? JSON.encode(traces) else { return }
         turn(host) { $0.readEnded(load.token, .document(body)) }
     }
@@ -190,14 +188,10 @@ extension Simulation {
     var areReadersDone: Bool {
         guard !readers.isEmpty, let kind = watch.directory.kind(runtime.name) else { return true }
         return readers.allSatisfy { reader in
-            reader.places.enumerated().allSatisfy { shard, place in
-                place?.passed ?? 0 == 0
-                    && (place?.index.rawValue ?? 0) >= watch.count(GroupID(kind.firstGroup.rawValue + UInt32(shard)))
+            reader.cursors.enumerated().allSatisfy { shard, cursor in
+                cursor?.passed ?? 0 == 0
+                    && (cursor?.index.rawValue ?? 0) >= watch.count(GroupID(kind.firstGroup.rawValue + UInt32(shard)))
             }
         }
     }
-}
-
-extension RequestFailure {
-    fileprivate static let overloadedForNow = RequestFailure(.notCommitted, .overloaded, "the replica is gone")
 }

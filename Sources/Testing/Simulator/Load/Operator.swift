@@ -8,7 +8,7 @@ internal import HoldfastShards
 
 /// An operator's tasks, each repeated until it is done.
 struct OperatorTasks {
-    /// Takes the place of a caller's number in a token.
+    /// The upper bits of its tokens.
     static let tokens: UInt64 = 0xFFFF
 
     enum Goal: Hashable {
@@ -66,15 +66,15 @@ extension Simulation {
         startReaders(readersWanted)
         startErasures()
         startFaults()
-        boot(founder, node: NodeID(1)) { engine in
-            engine.found(name: "node-1", address: address(of: founder))
-        }
-        for _ in 1..<scenario.nodes { operatorTasks.ask(.join(host: addHost().number)) }
+        boot(founder, node: NodeID(1)) { $0.found(name: "node-1", address: address(of: founder)) }
+        for _ in 1..<scenario.nodes { joinNewHost() }
         // Some clusters create their shards while the founder is alone.
         if chance(1, of: 3) { operatorTasks.ask(.register(shards: scenario.shards)) }
         after(.milliseconds(60)) { $0.operate() }
         after(scenario.chaos) { $0.checkProgress() }
     }
+
+    func joinNewHost() { operatorTasks.ask(.join(host: addHost().number)) }
 
     private func operate() {
         if unregisteredKind != nil, watch.directory.membersUp.count >= min(3, scenario.nodes) {
@@ -94,7 +94,7 @@ extension Simulation {
         guard position < operatorTasks.open.count else { return }
         let task = operatorTasks.open[position]
         guard task.token == nil || now - task.sent > .milliseconds(1_800) else { return }
-        guard let host = pick(hosts.filter { $0.isRunning && !$0.isPaused && !$0.isDamaged }),
+        guard let host = pick(hosts.filter { $0.isResponsive && !$0.isDamaged }),
             let request = request(for: task.goal)
         else { return }
         let token = operatorTasks.newToken()
@@ -107,7 +107,7 @@ extension Simulation {
         let command: DirectoryCommand
         switch goal {
         case .status: return .cluster(.status)
-        case .erase(let number): return erasureRequest(number)
+        case .erase(let number): return request(for: erasures[number])
         case .activate(let shard):
             return .shard(
                 ShardQuestion(
@@ -129,7 +129,7 @@ extension Simulation {
 
     func operatorAnswered(_ token: UInt64, _ response: Response) {
         if case .erase(let number)? = operatorTasks.goal(token) {
-            if erasureAnswered(number, response) {
+            if advance(erasures[number], by: response) {
                 _ = operatorTasks.finish(token)
             } else {
                 operatorTasks.release(token)
@@ -148,9 +148,7 @@ extension Simulation {
             // The directory refused the task, which may be obsolete.
             guard let goal = operatorTasks.finish(token) else { return }
             // A lost machine must be removed, however long it takes.
-            if case .remove(let node) = goal, hostOfNode[node].map({ hosts[$0].isGone }) ?? false {
-                operatorTasks.ask(goal)
-            }
+            if case .remove(let node) = goal, hostOfNode[node]?.isGone == true { operatorTasks.ask(goal) }
             log("the directory refuses \(goal): \(failure.failure.message)")
         default: operatorTasks.release(token)
         }
@@ -175,6 +173,6 @@ extension Simulation {
         guard !host.isGone else { return }
         host.isGone = true
         if let node = host.node { operatorTasks.ask(.remove(node)) }
-        if hosts.count < Network.hostsMax { operatorTasks.ask(.join(host: addHost().number)) }
+        if hosts.count < Network.hostsMax { joinNewHost() }
     }
 }

@@ -9,7 +9,7 @@ enum FirstPurse: PurseCode { static let version: UInt32 = 1 }
 /// Renames the event *earned* to *received*, and the count of bells to `rung`.
 enum SecondPurse: PurseCode { static let version: UInt32 = 2 }
 
-/// A test entity with messages, timers and effects: purses send each other money, ring bells, and send words to other
+/// A test entity with messages, timers and effects: purses send each other money, ring bells, and notify other
 /// systems.
 struct Purse<Code: PurseCode>: Entity {
     static var kind: String { "purse" }
@@ -18,8 +18,7 @@ struct Purse<Code: PurseCode>: Entity {
     static var commands: Commands<Self> {
         [
             "earn": Earn.self, "give": Give.self, "take": Take.self, "refund": Refund.self, "given": Given.self,
-            "remind": Remind.self, "ring": Ring.self,
-            "told": Told.self,
+            "remind": Remind.self, "ring": Ring.self, "told": Told.self,
         ]
     }
 
@@ -157,7 +156,7 @@ struct Purse<Code: PurseCode>: Entity {
 
     struct Ring: Command {
         var due: Int64
-        /// Once is enough.
+        /// Whether the timer repeats, in which case the first ring cancels it.
         var isRepeated: Bool?
 
         func decide(_: Purse) -> Decision<Event, Done> {
@@ -178,27 +177,25 @@ struct Purse<Code: PurseCode>: Entity {
 
 extension AuthorLoad {
     /// Purses with two versions of their code send each other money, under every fault. At the end, no money may be
-    /// lost or created, every bell must have rung and none early, and every word must have been sent.
+    /// lost or created, every bell must have rung and none early, and every effect must have ended once.
     public static var purses: AuthorLoad {
-        var load = AuthorLoad(
-            runtime: KindRuntime(Purse<SecondPurse>.self),
-            command: { random in
-                let message: any Command<Purse<FirstPurse>> =
-                    switch Int.random(in: 0..<10, using: &random) {
-                    case 0..<3: Purse<FirstPurse>.Earn(cents: Int64.random(in: 1...50, using: &random))
-                    case 3..<9:
-                        Purse<FirstPurse>.Give(
-                            cents: Int64.random(in: 1...40, using: &random),
-                            to: "c\(Int.random(in: 0..<4, using: &random))")
-                    default: Purse<FirstPurse>.Remind(milliseconds: Int64.random(in: 0...2_000, using: &random))
-                    }
-                // Text and numbers can always be encoded.
-                return (try? message.encodedMessage()) ?? EncodedMessage(name: "", payload: [])
-            },
-            query: { _ in EncodedMessage(name: "", payload: []) }, judge: { records, _ in PurseBook(records).problem },
-            older: KindRuntime(Purse<FirstPurse>.self))
-        load.fillsBacklogs = true
+        let kind = Kind(runtime: KindRuntime(Purse<SecondPurse>.self), command: purseCommand) { _ in .wholeState }
+        var load = AuthorLoad([kind]) { records, _ in PurseBook(records[Purse<SecondPurse>.kind] ?? []).problem }
+        load.older = KindRuntime(Purse<FirstPurse>.self)
         return load
+    }
+
+    private static func purseCommand(_ random: inout RandomGenerator) -> EncodedMessage {
+        typealias First = Purse<FirstPurse>
+        let message: any Command<First> =
+            switch Int.random(in: 0..<10, using: &random) {
+            case 0..<3: First.Earn(cents: .random(in: 1...50, using: &random))
+            case 3..<9:
+                First.Give(cents: .random(in: 1...40, using: &random), to: "c\(Int.random(in: 0..<4, using: &random))")
+            default: First.Remind(milliseconds: .random(in: 0...2_000, using: &random))
+            }
+        // Text and numbers can always be encoded.
+        return (try? message.encodedMessage()) ?? EncodedMessage(name: "", payload: [])
     }
 }
 
@@ -210,8 +207,8 @@ private struct PurseBook {
     /// The time of the next bell.
     private var armed: [[UInt8]: Int64] = [:]
     /// The newest gift that each receiver accepted from each sender.
-    private var taken: [[UInt8]: [String: UInt64]] = [:]
-    private var words: [[UInt8]: Int] = [:]
+    private var accepted: [[UInt8]: [String: UInt64]] = [:]
+    private var openEffects: [[UInt8]: Int] = [:]
     private(set) var problem: String?
 
     init(_ records: [EntryRecord]) {
@@ -234,7 +231,7 @@ private struct PurseBook {
                 "\(earned) cents were earned, \(sum) are there and \(underWay) under way after everything has been delivered"
         } else if let lost = armed.first {
             problem = "the bell of \(lost.key.text) at \(lost.value) never rang"
-        } else if words.values.contains(where: { $0 != 0 }) {
+        } else if openEffects.values.contains(where: { $0 != 0 }) {
             problem = "an effect was not concluded once"
         }
     }
@@ -252,14 +249,14 @@ private struct PurseBook {
                 problem = problem ?? "a bell rang at \(record.recordedAt.milliseconds), \(due) was asked for"
             }
         case .took(_, let from, let revision):
-            if let last = taken[record.entity]?[from], last >= revision {
+            if let last = accepted[record.entity]?[from], last >= revision {
                 problem =
                     problem
                     ?? "\(record.entity.text) took what \(from) gave at \(revision) after what it gave at \(last)"
             }
-            taken[record.entity, default: [:]][from] = revision
-        case .asked: words[record.entity, default: 0] += 1
-        case .told: words[record.entity, default: 0] -= 1
+            accepted[record.entity, default: [:]][from] = revision
+        case .asked: openEffects[record.entity, default: 0] += 1
+        case .told: openEffects[record.entity, default: 0] -= 1
         default: break
         }
     }

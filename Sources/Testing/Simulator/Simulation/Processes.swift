@@ -37,7 +37,7 @@ final class SimulatedHost {
     var nextWriteFails = false
     /// The request that crashes the process at the end of this turn.
     var fatalExecution: LastExecution?
-    /// What the folder's execution file tells the next process.
+    /// The contents of the folder's execution file, for the next process.
     var lastExecution: LastExecution?
     /// The requests that processes of this machine have refused.
     var refused: Set<UInt64> = []
@@ -86,9 +86,12 @@ final class SimulatedHost {
     }
 
     var node: NodeID? { disk.identity.node }
+    /// The node's number, for messages.
+    var name: String { node?.description ?? "?" }
     var isRunning: Bool { engine != nil }
+    var isResponsive: Bool { isRunning && !isPaused }
 
-    func empty() {
+    func freeSpace() {
         isFull = false
         fullFloor = nil
     }
@@ -117,9 +120,7 @@ extension Simulation {
     /// Opens the disk and starts a process on it. `introduce` gives the process its role in the cluster.
     func boot(_ host: SimulatedHost, node: NodeID, _ introduce: (Engine) -> Void) {
         host.disk.forgetParts()
-        guard let recovered = host.disk.recovered(isVerified: !broken.contains(.skipChecksums)) else {
-            return damaged(host)
-        }
+        guard let recovered = host.disk.recovered(isVerified: verifiesChecksums) else { return damaged(host) }
         host.starts += 1
         host.disk.identity.starts.begin(host.process)
         host.seen = []
@@ -127,14 +128,13 @@ extension Simulation {
         host.writing = nil
         host.fullFloor = nil
         if load?.older != nil { host.runsOlderCode = isChaos && chance(1, of: 2) }
-        hostOfNode[node] = host.number
+        hostOfNode[node] = host
         var settings = scenario.settings
         settings.zone = host.zone
         let engine = Engine(
             recovery: Recovery(
-                identity: host.disk.identity, peers: host.disk.peers.keys.sorted().map { host.disk.peers[$0]! },
-                groups: recovered,
-                tombstones: host.disk.tombstones.keys.sorted().map { host.disk.tombstones[$0]! }),
+                identity: host.disk.identity, peers: host.disk.peers.sortedValues, groups: recovered,
+                tombstones: host.disk.tombstones.sortedValues),
             cluster: cluster, node: node, runtimes: runtimes(of: host),
             settings: settings, seed: generator.next(), now: now, wall: wall(host),
             recorder: poisons.isEmpty ? nil : PoisonRecorder(host), lastExecution: host.lastExecution)
@@ -179,20 +179,18 @@ extension Simulation {
     ///   machine fails.
     func crash(_ host: SimulatedHost, isNoticed: Bool, because reason: String) {
         guard host.isRunning else { return }
-        log("node \(host.node?.description ?? "?") crashes: \(reason)")
+        log("node \(host.name) crashes: \(reason)")
         if let batch = host.writing {
             if broken.contains(.reportBeforeFlush) {
                 tally.note(.lostWrite)
             } else if broken.contains(.keepTornBatch) {
                 // Any part of the batch may have been written.
-                for operation in batch.operations where chance(1, of: 2) {
-                    _ = host.disk.perform([operation])
-                }
+                for operation in batch.operations where chance(1, of: 2) { _ = host.disk.perform([operation]) }
             } else if drawing(for: .lostWrite, { chance(1, of: 2) }) {
                 perform(batch, on: host)
             } else {
                 tally.note(.lostWrite)
-                if batch.holdsPromises { tally.note(hazard: .durableFirst) }
+                if batch.hasPromises { tally.note(hazard: .durableFirst) }
             }
         }
         if let flushed = host.flushed {
@@ -220,23 +218,21 @@ extension Simulation {
 
     /// The process stops on its own, because of its file or the cluster. It is not restarted.
     func end(_ host: SimulatedHost, _ reason: String) {
-        log("node \(host.node?.description ?? "?") ends: \(reason)")
+        log("node \(host.name) ends: \(reason)")
         stop(host, isNoticed: true)
         guard !host.isDamaged else { return replace(host) }
-        fail("node \(host.node?.description ?? "?"), whose file is sound, was turned away: \(reason)")
+        fail("node \(host.name), whose file is sound, was refused: \(reason)")
     }
 
     /// The engine cannot continue, which is only correct if its node was removed or its file is the wrong one.
     func stopped(_ host: SimulatedHost, _ fault: String) {
         if watch.isRemoved(host.node) {
-            log("node \(host.node!) ends: \(fault)")
+            log("node \(host.name) ends: \(fault)")
             stop(host, isNoticed: true)
             host.isGone = true
             return
         }
-        guard host.isDamaged else {
-            return fail("node \(host.node?.description ?? "?") stops: \(fault)")
-        }
+        guard host.isDamaged else { return fail("node \(host.name) stops: \(fault)") }
         end(host, fault)
     }
 
@@ -248,8 +244,8 @@ extension Simulation {
 
     /// Verifies the journal, like `journal verify`.
     func verify(_ host: SimulatedHost) {
-        guard !host.isGone, !broken.contains(.skipChecksums), !host.disk.isSound else { return }
-        if host.isRunning { crash(host, isNoticed: true, because: "its journal is damaged") }
+        guard !host.isGone, verifiesChecksums, !host.disk.groups.values.allSatisfy(\.isSound) else { return }
+        crash(host, isNoticed: true, because: "its journal is damaged")
         damaged(host)
     }
 
@@ -257,7 +253,7 @@ extension Simulation {
         guard host.isPaused, host.isRunning else { return }
         host.isPaused = false
         probeForStaleReads(host)
-        log("node \(host.node!) goes on")
+        log("node \(host.name) goes on")
         let inbox = host.inbox
         host.inbox = []
         // Timers and sockets are both ready, in either order.
@@ -270,7 +266,7 @@ extension Simulation {
                 events.add(event, at: now)
                 continue
             }
-            events.add(event, at: network.inOrder(frame.from, host.number, now + delays[frame.from]))
+            events.add(event, at: network[hosts[frame.from], host].inOrder(now + delays[frame.from]))
         }
         if !ticksFirst { scheduleTick(of: host, after: .zero) }
     }
@@ -278,7 +274,7 @@ extension Simulation {
 
 extension WriteBatch {
     /// Whether other nodes may rely on its contents once they are durable.
-    var holdsPromises: Bool {
+    var hasPromises: Bool {
         operations.contains { operation in
             switch operation {
             case .append, .hardState: true

@@ -9,7 +9,7 @@ struct SimulatedDisk {
         var descriptor: GroupDescriptor
         var term: Term = .zero
         var vote: NodeID?
-        /// The positions at which earlier replicas' logs ended.
+        /// The furthest position at which an earlier replica's log ended.
         var promised: LogPosition?
         var base: SnapshotPoint
         /// The position before the oldest entry: all zero unless the log was trimmed or began with a checkpoint.
@@ -43,8 +43,12 @@ struct SimulatedDisk {
             return entries[index - before.index - 1]
         }
 
-        /// The first entry that a process loads.
-        var windowStart: Int { base.index - before.index }
+        /// Whether all checksums are valid, as `journal verify` would report.
+        var isSound: Bool { isSound(entries.indices) }
+
+        func isSound(_ range: Range<Int>) -> Bool {
+            range.allSatisfy { entries[$0].follows($0 == 0 ? before.checksum : entries[$0 - 1].checksum) }
+        }
 
         init(_ descriptor: GroupDescriptor) {
             self.descriptor = descriptor
@@ -92,14 +96,14 @@ struct SimulatedDisk {
     /// The entry at `index`; nil if the disk has none.
     func entry(_ group: GroupID, _ index: LogIndex) -> Entry? { groups[group]?.entry(index) }
 
-    /// Whether the disk holds the entry with this checksum, or a checkpoint that includes it.
-    func holds(_ group: GroupID, _ index: LogIndex, _ checksum: UInt64) -> Bool {
+    /// Whether the disk has the entry with this checksum, or a checkpoint that includes it.
+    func contains(_ group: GroupID, _ index: LogIndex, _ checksum: UInt64) -> Bool {
         guard let group = groups[group] else { return false }
         return index <= group.before.index || group.entry(index)?.checksum == checksum
     }
 
     /// Whether the disk shows that its node voted for `candidate` in this term, or has moved to a later one.
-    func holdsVote(_ group: GroupID, _ term: Term, _ candidate: NodeID?) -> Bool {
+    func hasVote(_ group: GroupID, _ term: Term, _ candidate: NodeID?) -> Bool {
         let (known, vote) =
             groups[group].map { ($0.term, $0.vote) } ?? tombstones[group].map { ($0.term, $0.vote) } ?? (.zero, nil)
         return known > term || (known == term && vote == candidate)
@@ -108,6 +112,7 @@ struct SimulatedDisk {
     // MARK: Reading
 
     private static let rebuildRecordsMax = 4
+    private static let entriesPerRead = 64
 
     func load(_ id: GroupID, _ requests: [LoadRequest]) -> [LoadResult] {
         requests.map { request in
@@ -129,8 +134,7 @@ struct SimulatedDisk {
         guard let group = groups[id] else { return StateDigests(index: .zero) }
         var digests = StateDigests(index: group.base.index)
         guard index == .zero || index == group.base.index else { return digests }
-        for (id, state) in group.tables.states.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
-        where entity.lexicographicallyPrecedes(id) {
+        for (id, state) in group.tables.sortedStates where entity.lexicographicallyPrecedes(id) {
             _ = digests.add(EntityRow(entity: id, stored: state))
         }
         digests.isLast = true
@@ -143,11 +147,10 @@ struct SimulatedDisk {
         guard let group = groups[id], let stored = group.tables.states[request.entity] else { return (nil, false) }
         guard request.isRebuild, group.before.index == .zero else { return (stored, false) }
         let last = stored.revision + UInt64(stored.unappliedCount)
-        let records = group.entries.lazy.compactMap { $0.type == .record ? try? EntryRecord(encoded: $0.payload) : nil }
-            .filter {
-                $0.entity == request.entity && $0.firstRevision <= last && $0.firstRevision > request.origin
-                    && $0.events.count > 2
-            }
+        let records = group.entries.lazy.compactMap(\.decodedRecord).filter {
+            $0.entity == request.entity && $0.firstRevision <= last && $0.firstRevision > request.origin
+                && $0.events.count > 2
+        }
         let part = Array(records.prefix(Self.rebuildRecordsMax + 1))
         return (
             StoredState(
@@ -159,11 +162,11 @@ struct SimulatedDisk {
 
     /// Entries for a follower far behind; nil if one of them is damaged.
     func entries(
-        _ id: GroupID, from: LogIndex, through: LogIndex, countMax: Int, isVerified: Bool
+        _ id: GroupID, from: LogIndex, through: LogIndex, isVerified: Bool
     ) -> (entries: [Entry], previousTerm: Term)? {
         guard let group = groups[id], from > group.before.index, from <= group.last.index else { return ([], .zero) }
         let first = from - group.before.index - 1
-        let end = min(group.entries.count, through - group.before.index, first + countMax)
+        let end = min(group.entries.count, through - group.before.index, first + Self.entriesPerRead)
         guard end > first else { return ([], .zero) }
         // The previous entry is checked, too, as its term is needed.
         if isVerified, !group.isSound(max(0, first - 1)..<end) { return nil }
@@ -171,24 +174,19 @@ struct SimulatedDisk {
     }
 
     /// The newest complete checkpoint in its encoded form; nil if there is none.
-    func checkpoint(_ id: GroupID) -> (point: SnapshotPoint, bytes: [UInt8])? {
+    func checkpoint(_ id: GroupID) -> (point: SnapshotPoint, bytes: [UInt8], digest: UInt64)? {
         guard let group = groups[id], group.base.index > .zero else { return nil }
-        return (group.base, group.tables.checkpoint(at: group.base.index).encoded())
+        let bytes = group.tables.checkpoint(at: group.base.index).encoded()
+        return (group.base, bytes, Checksum.xxh64(bytes, seed: 0))
     }
 
     // MARK: Opening
 
-    /// Whether all checksums are valid, as `journal verify` would report.
-    var isSound: Bool {
-        groups.values.allSatisfy { $0.isSound(0..<$0.entries.count) }
-    }
-
     /// What a start recovers; nil if the journal is damaged and the start refused.
     func recovered(isVerified: Bool) -> [RecoveredGroup]? {
         var recovered: [RecoveredGroup] = []
-        for id in groups.keys.sorted() {
-            let group = groups[id]!
-            let start = group.windowStart
+        for (id, group) in groups.sorted(by: { $0.key < $1.key }) {
+            let start = group.base.index - group.before.index
             if isVerified, !group.isSound(start..<group.entries.count) { return nil }
             let log = RestoredLog(
                 term: group.term, vote: group.vote, base: group.base, entries: Array(group.entries.dropFirst(start)),
@@ -196,7 +194,7 @@ struct SimulatedDisk {
             let tables = group.tables
             var shard = RestoredShard(
                 index: group.base.index, term: tables.term, checksum: tables.checksum,
-                sessions: tables.sessions.keys.sorted().map { tables.sessions[$0]! },
+                sessions: tables.sessions.sortedValues,
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
             shard.work = Array(tables.work.values)
@@ -210,11 +208,8 @@ struct SimulatedDisk {
 
     // MARK: Writing
 
-    /// Performs a batch.
     /// - Returns: the error that a real journal would report; nil for none.
-    mutating func perform(_ batch: WriteBatch) -> String? { perform(batch.operations[...]) }
-
-    mutating func perform(_ operations: ArraySlice<WriteBatch.Operation>) -> String? {
+    mutating func perform(_ operations: some Sequence<WriteBatch.Operation>) -> String? {
         for operation in operations {
             if let problem = perform(operation) { return problem }
         }
@@ -239,127 +234,109 @@ struct SimulatedDisk {
         case .retireGroup(let id):
             guard let group = groups.removeValue(forKey: id) else { return "group \(id) is retired and was never here" }
             tombstones[id] = Tombstone(group: id, term: group.term, vote: group.vote, promised: group.farthest)
-        case .hardState(let id, let term, let vote): return setHardState(id, term, vote)
-        case .truncate(let id, let from): return truncate(id, from)
-        case .append(let id, let entries): return append(id, entries)
-        case .commit(let id, let index):
-            guard let group = groups[id] else { return "group \(id) is not here" }
-            groups[id]!.commit = max(group.commit, index)
-        case .checkpoint(let id, let point, let state): return checkpoint(id, point, state)
-        case .stage(let id, let part): return stage(id, part)
-        case .installSnapshot(let id, let point, let state): return install(id, point, state)
-        case .trim(let id, let before): return trim(id, before)
+        case .hardState(let id, let term, let vote): return change(id) { $0.setHardState(term, vote) }
+        case .truncate(let id, let from): return change(id) { $0.truncate(from) }
+        case .append(let id, let entries): return change(id) { $0.append(entries) }
+        case .commit(let id, let index): return change(id) { $0.advanceCommit(index) }
+        case .checkpoint(let id, let point, let state): return change(id) { $0.checkpoint(point, state) }
+        case .stage(let id, let part): return change(id) { $0.stage(part) }
+        case .installSnapshot(let id, let point, let state): return change(id) { $0.install(point, state) }
+        case .trim(let id, let before): return change(id) { $0.trim(before) }
         }
         return nil
     }
 
-    private mutating func setHardState(_ id: GroupID, _ term: Term, _ vote: NodeID?) -> String? {
-        guard let group = groups[id] else { return "group \(id) is not here" }
-        guard term >= group.term else { return "the term of group \(id) goes back from \(group.term) to \(term)" }
-        if term == group.term, let old = group.vote, vote != old {
-            return
-                "group \(id) votes for \(vote.map(\.description) ?? "nobody") in term \(term), after it voted for \(old)"
-        }
-        groups[id]!.term = term
-        groups[id]!.vote = vote
-        return nil
-    }
-
-    private mutating func truncate(_ id: GroupID, _ from: LogIndex) -> String? {
-        guard let group = groups[id] else { return "group \(id) is not here" }
-        guard from > group.commit else { return "group \(id) loses the committed entry \(from)" }
-        guard from > group.before.index, from <= group.last.index else {
-            return "group \(id) is cut at \(from) and ends at \(group.last.index)"
-        }
-        groups[id]!.entries.removeLast(group.last.index - from + 1)
-        return nil
-    }
-
-    private mutating func append(_ id: GroupID, _ entries: [Entry]) -> String? {
+    private mutating func change(_ id: GroupID, _ body: (inout Group) -> String?) -> String? {
         guard groups[id] != nil else { return "group \(id) is not here" }
-        for entry in entries {
-            let last = groups[id]!.last
-            guard entry.index == last.index.next else {
-                return "entry \(entry.index) of group \(id) comes after \(last.index)"
-            }
-            guard entry.follows(last.checksum) else {
-                return "entry \(entry.index) of group \(id) breaks the chain of checksums"
-            }
-            groups[id]!.entries.append(entry)
-        }
-        return nil
-    }
-
-    // MARK: Checkpoints
-
-    private mutating func checkpoint(_ id: GroupID, _ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
-        guard let group = groups[id] else { return "group \(id) is not here" }
-        guard point.index <= group.last.index else {
-            return "group \(id) has a checkpoint at \(point.index) beyond its log, which ends at \(group.last.index)"
-        }
-        groups[id]!.base = point
-        groups[id]!.commit = max(group.commit, point.index)
-        groups[id]!.tables.take(state)
-        for scrub in state.scrubs { groups[id]!.scrub(scrub) }
-        return nil
-    }
-
-    private mutating func install(_ id: GroupID, _ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
-        guard let group = groups[id] else { return "group \(id) is not here" }
-        guard point.index > group.base.index, point.index >= group.commit else {
-            groups[id]!.staged = nil
-            return nil
-        }
-        groups[id]!.entries = []
-        groups[id]!.before = Position(point)
-        groups[id]!.base = point
-        groups[id]!.commit = point.index
-        groups[id]!.tables = group.staged ?? Tables()
-        groups[id]!.tables.take(state)
-        groups[id]!.staged = nil
-        return nil
+        return body(&groups[id]!).map { "group \(id) \($0)" }
     }
 
     /// Removes checkpoints that the last process had not installed.
     mutating func forgetParts() {
         for id in groups.keys { groups[id]!.staged = nil }
     }
-
-    private mutating func stage(_ id: GroupID, _ part: ShardCheckpoint?) -> String? {
-        guard groups[id] != nil else { return "group \(id) is not here" }
-        guard let part else {
-            groups[id]!.staged = nil
-            return nil
-        }
-        if groups[id]!.staged == nil { groups[id]!.staged = Tables() }
-        groups[id]!.staged!.take(part)
-        return nil
-    }
-
-    private mutating func trim(_ id: GroupID, _ before: LogIndex) -> String? {
-        guard let group = groups[id] else { return "group \(id) is not here" }
-        guard before <= group.base.index.next else {
-            return "group \(id) is trimmed before \(before), beyond its checkpoint at \(group.base.index)"
-        }
-        guard before > group.before.index.next, let last = group.entry(before.previous) else { return nil }
-        let count = before - group.before.index - 1
-        // A journal takes no term from a damaged entry. Here the entry stays until a read or `verify` ends the node.
-        guard group.isSound(count - 1..<count) else { return nil }
-        groups[id]!.entries.removeFirst(count)
-        groups[id]!.before = Position(last)
-        return nil
-    }
 }
 
+/// The operations of a batch. Each returns why a journal would refuse it, or nil.
 extension SimulatedDisk.Group {
-    /// Whether these entries' checksums are valid.
-    func isSound(_ range: Range<Int>) -> Bool {
-        range.allSatisfy { entries[$0].follows($0 == 0 ? before.checksum : entries[$0 - 1].checksum) }
+    fileprivate mutating func setHardState(_ newTerm: Term, _ newVote: NodeID?) -> String? {
+        guard newTerm >= term else { return "goes back from term \(term) to \(newTerm)" }
+        if newTerm == term, let vote, newVote != vote {
+            return "votes for \(newVote?.description ?? "nobody") in term \(term), after it voted for \(vote)"
+        }
+        (term, vote) = (newTerm, newVote)
+        return nil
+    }
+
+    fileprivate mutating func truncate(_ from: LogIndex) -> String? {
+        guard from > commit else { return "loses the committed entry \(from)" }
+        guard from > before.index, from <= last.index else {
+            return "is truncated at \(from) and ends at \(last.index)"
+        }
+        entries.removeLast(last.index - from + 1)
+        return nil
+    }
+
+    fileprivate mutating func append(_ new: [Entry]) -> String? {
+        for entry in new {
+            guard entry.index == last.index.next else { return "gets entry \(entry.index) after \(last.index)" }
+            guard entry.follows(last.checksum) else { return "breaks its chain of checksums at entry \(entry.index)" }
+            entries.append(entry)
+        }
+        return nil
+    }
+
+    fileprivate mutating func advanceCommit(_ index: LogIndex) -> String? {
+        commit = max(commit, index)
+        return nil
+    }
+
+    fileprivate mutating func checkpoint(_ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
+        guard point.index <= last.index else {
+            return "has a checkpoint at \(point.index) beyond its log, which ends at \(last.index)"
+        }
+        (base, commit) = (point, max(commit, point.index))
+        tables.apply(state)
+        for one in state.scrubs { scrub(one) }
+        return nil
+    }
+
+    fileprivate mutating func stage(_ part: ShardCheckpoint?) -> String? {
+        staged = part == nil ? nil : staged ?? SimulatedDisk.Tables()
+        if let part { staged?.apply(part) }
+        return nil
+    }
+
+    fileprivate mutating func install(_ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
+        defer { staged = nil }
+        guard point.index > base.index, point.index >= commit else { return nil }
+        entries = []
+        (before, base, commit) = (SimulatedDisk.Position(point), point, point.index)
+        tables = staged ?? SimulatedDisk.Tables()
+        tables.apply(state)
+        return nil
+    }
+
+    fileprivate mutating func trim(_ first: LogIndex) -> String? {
+        guard first <= base.index.next else {
+            return "is trimmed before \(first), beyond its checkpoint at \(base.index)"
+        }
+        guard first > before.index.next, let edge = entry(first.previous) else { return nil }
+        let count = first - before.index - 1
+        // A journal does not trust a damaged entry's term. Here the entry stays until a read or `verify` ends the node.
+        guard isSound(count - 1..<count) else { return nil }
+        entries.removeFirst(count)
+        before = SimulatedDisk.Position(edge)
+        return nil
     }
 }
 
 extension SimulatedDisk.Tables {
-    mutating func take(_ checkpoint: ShardCheckpoint) {
+    var sortedStates: [(key: [UInt8], value: StoredState)] {
+        states.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    }
+
+    mutating func apply(_ checkpoint: ShardCheckpoint) {
         for row in checkpoint.entities { states[row.entity] = row.stored() }
         for session in checkpoint.sessions { sessions[session.client] = session }
         for client in checkpoint.sessionsRemoved { sessions[client] = nil }
@@ -381,10 +358,9 @@ extension SimulatedDisk.Tables {
         var checkpoint = ShardCheckpoint(
             index: index, term: term, checksum: checksum, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
-        let entities = states.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        checkpoint.entities = entities.map { EntityRow(entity: $0.key, stored: $0.value) }
-        checkpoint.work = work.values.sorted { $0.id < $1.id }
-        checkpoint.sessions = sessions.keys.sorted().map { sessions[$0]! }
+        checkpoint.entities = sortedStates.map { EntityRow(entity: $0.key, stored: $0.value) }
+        checkpoint.work = work.sortedValues
+        checkpoint.sessions = sessions.sortedValues
         checkpoint.keys = keys.values.sorted { ($0.reply.index, $0.reply.term) < ($1.reply.index, $1.reply.term) }
         return checkpoint
     }

@@ -14,12 +14,8 @@ public final class Simulation {
         case action((Simulation) -> Void)
         /// An action of one process: it waits during a pause, and is dropped if the process has ended.
         case process(host: Int, start: UInt64, (Simulation) -> Void)
-        // Reads of the journal.
-        case loaded(host: Int, start: UInt64, EngineOutputs.StateLoad, [LoadResult]?)
-        case journalRead(host: Int, start: UInt64, JournalRead)
-        case entries(host: Int, start: UInt64, EngineOutputs.EntryLoad)
-        case checkpoint(host: Int, start: UInt64, EngineOutputs.CheckpointLoad)
-        case arrival(host: Int, start: UInt64, CheckpointArrival)
+        /// Like `process`, but only dropped by the next start: a read may still find damage after a crash.
+        case diskRead(host: Int, start: UInt64, (Simulation) -> Void)
     }
 
     struct Frame {
@@ -46,8 +42,7 @@ public final class Simulation {
     var now = Instant(nanoseconds: 1_000_000_000)
     var events = EventQueue<Event>()
     var hosts: [SimulatedHost] = []
-    /// The machine of each node.
-    var hostOfNode: [NodeID: Int] = [:]
+    var hostOfNode: [NodeID: SimulatedHost] = [:]
     var network = Network()
     var callers: [Caller] = []
     var clients: [SimulatedClient] = []
@@ -108,7 +103,8 @@ public final class Simulation {
         broken = mutation?.broken ?? []
         var scenario = Scenario(seed: seed, load: Scenario.Load(load), faults: faults)
         scenario.settings.breakRules(broken)
-        if load?.fillsBacklogs == true, seed.isMultiple(of: 4) {
+        if scenario.load == .purses, seed.isMultiple(of: 4) {
+            // Limits that callers reach.
             (scenario.settings.shard.workMax, scenario.settings.shard.timersMax) = (2, 1)
         }
         if readersWanted > 0, scenario.retainsUnread { scenario.settings.unreadEntriesMax = 1 << 40 }
@@ -129,16 +125,10 @@ public final class Simulation {
         if violation == nil { checkEnd() }
         // Waiting actions refer to their host.
         for host in hosts { host.inbox = [] }
-        return report()
-    }
-
-    private func report() -> RunReport {
-        var committed = 0
-        for group in 0..<watch.newestTerm.count { committed += watch.count(GroupID(UInt32(group))) }
         return RunReport(
             seed: seed, violation: violation, tally: tally, digest: digest, hosts: hosts.count, turns: turns,
             operations: history.count + observations.count, eventPages: eventPages,
-            eventsFollowed: readers.reduce(0) { $0 + $1.events }, committed: committed,
+            eventsFollowed: readers.reduce(0) { $0 + $1.events }, committed: watch.logs.joined().count,
             simulated: now - Instant(nanoseconds: 1_000_000_000))
     }
 
@@ -147,12 +137,9 @@ public final class Simulation {
         case .frame(let frame): arrive(frame, event)
         case .action(let action): action(self)
         case .process(let host, let start, let action):
-            if hosts[host].starts == start, hosts[host].isRunning, !isHeld(hosts[host], event) { action(self) }
-        case .loaded(let host, let start, let load, let results): loaded(hosts[host], start, load, results, event)
-        case .journalRead(let host, let start, let read): journalRead(hosts[host], start, read, event)
-        case .entries(let host, let start, let load): entriesRead(hosts[host], start, load, event)
-        case .checkpoint(let host, let start, let load): checkpointRead(hosts[host], start, load, event)
-        case .arrival(let host, let start, let arrival): verified(hosts[host], start, arrival, event)
+            if hosts[host].starts == start, hosts[host].isRunning, !deferIfPaused(hosts[host], event) { action(self) }
+        case .diskRead(let host, let start, let action):
+            if hosts[host].starts == start, !deferIfPaused(hosts[host], event) { action(self) }
         }
     }
 
@@ -280,7 +267,16 @@ struct EventQueue<Event> {
             parent = child
         }
     }
+}
 
+extension Dictionary where Key: Comparable {
+    /// The values in the order of their keys, as a dictionary's own order differs between processes.
+    var sortedValues: [Value] { sorted { $0.key < $1.key }.map(\.value) }
+}
+
+extension Entry {
+    /// Nil for another type of entry, or a damaged one.
+    var decodedRecord: EntryRecord? { type == .record ? try? EntryRecord(encoded: payload) : nil }
 }
 
 extension [UInt8] {

@@ -6,8 +6,8 @@ internal import HoldfastShards
 
 /// A process's turns: replaces `NodeLoop` around the engine.
 extension Simulation {
-    /// Whether the host is paused, in which case the event waits.
-    func isHeld(_ host: SimulatedHost, _ event: Event) -> Bool {
+    /// Queues the event if the host is paused, and returns whether it did.
+    func deferIfPaused(_ host: SimulatedHost, _ event: Event) -> Bool {
         guard host.isPaused else { return false }
         host.inbox.append(event)
         return true
@@ -26,7 +26,7 @@ extension Simulation {
         var outputs = EngineOutputs()
         engine.flush(into: &outputs)
         mix(UInt64(bitPattern: now.nanoseconds), UInt64(host.number))
-        look(at: host, engine)
+        checkInvariants(of: host, engine)
         // Not in every turn, as it walks over all of the engine's state.
         if turns % 8 == 0, let problem = engine.accountProblem {
             fail("node \(engine.node) has lost count: \(problem)")
@@ -35,23 +35,7 @@ extension Simulation {
         if let peers = outputs.peers { host.peers = peers.map(\.node) }
         if let batch = outputs.batch { write(batch, on: host) }
         for frame in outputs.frames { send(frame, from: host) }
-        for load in outputs.loads {
-            // The disk may be read now or when the answer is due.
-            let results = chance(1, of: 2) ? host.disk.load(load.group, load.requests) : nil
-            post(.loaded(host: host.number, start: host.starts, load, results), after: diskDelay())
-        }
-        for load in outputs.entryLoads {
-            post(.entries(host: host.number, start: host.starts, load), after: diskDelay())
-        }
-        for read in outputs.reads {
-            post(.journalRead(host: host.number, start: host.starts, read), after: diskDelay())
-        }
-        for load in outputs.checkpointLoads {
-            post(.checkpoint(host: host.number, start: host.starts, load), after: diskDelay())
-        }
-        for arrival in outputs.checkpointArrivals {
-            post(.arrival(host: host.number, start: host.starts, arrival), after: diskDelay())
-        }
+        startReads(of: outputs, on: host)
         if trace != nil {
             for notice in outputs.notices {
                 log(
@@ -63,11 +47,7 @@ extension Simulation {
         for run in outputs.effects { after(span(1, 80), in: host) { $0.effectEnded(host, run) } }
         for run in outputs.trials {
             for number in 0..<run.count { engine.dryRun(number, of: run) }
-            guard poisons.isEmpty else {
-                startTrial(run, on: host)
-                continue
-            }
-            engine.tried(run, .survived)
+            if poisons.isEmpty { engine.tried(run, .survived) } else { startTrial(run, on: host) }
         }
         if !outputs.trials.isEmpty, poisons.isEmpty { flush(host, engine) }
         if engine.hasBacklog, !host.isProceeding { drawing(for: .busy) { scheduleBacklog(of: host) } }
@@ -96,9 +76,8 @@ extension Simulation {
     }
 
     private func tick(_ host: SimulatedHost, _ start: UInt64) {
-        guard host.starts == start, host.isRunning else { return }
         // A paused process has no ticks until it is resumed.
-        guard !host.isPaused else { return }
+        guard host.starts == start, host.isResponsive else { return }
         scheduleTick(of: host, after: scenario.settings.tickInterval)
         dial(host)
         reportSpace(host)
@@ -119,7 +98,7 @@ extension Simulation {
     }
 
     private func write(_ batch: WriteBatch, on host: SimulatedHost) {
-        guard host.writing == nil else { return fail("node \(host.node!) has two batches under way") }
+        guard host.writing == nil else { return fail("node \(host.name) has two batches under way") }
         host.writing = batch
         if broken.contains(.reportBeforeFlush) {
             // The write takes some time, and a crash in that time loses it.
@@ -134,16 +113,13 @@ extension Simulation {
             case .retireGroup(let group): checkDirectory(host, givingUp: group)
             case .append(let group, let entries): checkReserve(host, group, entries)
             case .createGroup(let descriptor):
-                if host.disk.tombstones[descriptor.group] != nil {
-                    tally.note(hazard: .removedServer)
+                if host.disk.tombstones[descriptor.group] != nil { tally.note(hazard: .removedServer) }
+                if descriptor.configuration.voters.isEmpty {
+                    maybeCrashAfterNewReplica(host)
+                } else if host.disk.tombstones[descriptor.group] != nil {
                     // A group's first members do not include later changes.
-                    if !descriptor.configuration.voters.isEmpty {
-                        fail(
-                            "node \(host.node!) gave up its replica of group \(descriptor.group), and founds that group once more"
-                        )
-                    }
+                    fail("node \(host.name) gave up its replica of group \(descriptor.group), and founds it again")
                 }
-                if descriptor.configuration.voters.isEmpty { maybeCrashAfterNewReplica(host) }
             default: break
             }
         }
@@ -156,9 +132,8 @@ extension Simulation {
             raft.role == .leader
         else { return }
         let before = floor[group] ?? .zero
-        for entry in entries where entry.type == .record && entry.term == raft.term && entry.index > before {
-            return fail(
-                "node \(host.node!) took a new command into group \(group) after it was told that its disk is full")
+        if entries.contains(where: { $0.type == .record && $0.term == raft.term && $0.index > before }) {
+            fail("node \(host.name) accepted a command for group \(group) although it knew that its disk is full")
         }
     }
 
@@ -197,34 +172,43 @@ extension Simulation {
                 host.givenUp[group] = max(host.givenUp[group] ?? farthest, farthest)
             }
         }
-        if let problem = host.disk.perform(batch) {
-            fail("node \(host.node?.description ?? "?") would write what its journal refuses: \(problem)")
+        if let problem = host.disk.perform(batch.operations) {
+            fail("node \(host.name) would write what its journal refuses: \(problem)")
         }
     }
 
-    func loaded(
-        _ host: SimulatedHost, _ start: UInt64, _ load: EngineOutputs.StateLoad, _ results: [LoadResult]?,
-        _ event: Event
-    ) {
-        guard host.starts == start, !isHeld(host, event) else { return }
-        let results = results ?? host.disk.load(load.group, load.requests)
-        turn(host) { $0.loaded(load.group, load.requests, results, isCheckpoint: load.isCheckpoint) }
-    }
-
-    func entriesRead(_ host: SimulatedHost, _ start: UInt64, _ load: EngineOutputs.EntryLoad, _ event: Event) {
-        guard host.starts == start, !isHeld(host, event) else { return }
-        guard
-            let read = host.disk.entries(
-                load.group, from: load.from, through: load.through, countMax: 64,
-                isVerified: !broken.contains(.skipChecksums))
-        else { return damaged(host) }
-        turn(host) {
-            $0.entriesLoaded(load.group, for: load.peer, read.entries, previousTerm: read.previousTerm)
+    private func startReads(of outputs: EngineOutputs, on host: SimulatedHost) {
+        func read(_ action: @escaping (Simulation) -> Void) {
+            post(.diskRead(host: host.number, start: host.starts, action), after: diskDelay())
+        }
+        for load in outputs.loads {
+            // The disk may be read now or when the answer is due.
+            let early = chance(1, of: 2) ? host.disk.load(load.group, load.requests) : nil
+            read { run in
+                let results = early ?? host.disk.load(load.group, load.requests)
+                run.turn(host) { $0.loaded(load.group, load.requests, results, isCheckpoint: load.isCheckpoint) }
+            }
+        }
+        for load in outputs.entryLoads { read { $0.entriesRead(host, load) } }
+        for load in outputs.reads { read { $0.journalRead(host, load) } }
+        for load in outputs.checkpointLoads {
+            read { run in
+                let found = host.disk.checkpoint(load.group)
+                run.turn(host) { $0.checkpointRead(load.group, for: load.peer, found) }
+            }
+        }
+        for arrival in outputs.checkpointArrivals {
+            read { $0.turn(host) { $0.checkpointVerified(arrival.group, digest: arrival.digest, arrival.verified()) } }
         }
     }
 
-    func journalRead(_ host: SimulatedHost, _ start: UInt64, _ read: JournalRead, _ event: Event) {
-        guard host.starts == start, !isHeld(host, event) else { return }
+    private func entriesRead(_ host: SimulatedHost, _ load: EngineOutputs.EntryLoad) {
+        let read = host.disk.entries(load.group, from: load.from, through: load.through, isVerified: verifiesChecksums)
+        guard let read else { return damaged(host) }
+        turn(host) { $0.entriesLoaded(load.group, for: load.peer, read.entries, previousTerm: read.previousTerm) }
+    }
+
+    private func journalRead(_ host: SimulatedHost, _ read: JournalRead) {
         switch read.subject {
         case .history(let history): eventsRead(host, read, history)
         case .feed(let selection): feedRead(host, read, selection)
@@ -236,14 +220,5 @@ extension Simulation {
         }
     }
 
-    func checkpointRead(_ host: SimulatedHost, _ start: UInt64, _ load: EngineOutputs.CheckpointLoad, _ event: Event) {
-        guard host.starts == start, !isHeld(host, event) else { return }
-        let found = host.disk.checkpoint(load.group).map { ($0.point, $0.bytes, Checksum.xxh64($0.bytes, seed: 0)) }
-        turn(host) { $0.checkpointRead(load.group, for: load.peer, found) }
-    }
-
-    func verified(_ host: SimulatedHost, _ start: UInt64, _ arrival: CheckpointArrival, _ event: Event) {
-        guard host.starts == start, !isHeld(host, event) else { return }
-        turn(host) { $0.checkpointVerified(arrival.group, digest: arrival.digest, arrival.verified()) }
-    }
+    var verifiesChecksums: Bool { !broken.contains(.skipChecksums) }
 }
