@@ -77,7 +77,7 @@ import Testing
     @Test func `a cut in one direction holds what goes there, and lets it go on when healed`() async throws {
         let bench = try Bench()
         let (dialer, node) = try await bench.connect(from: 0, to: 1)
-        bench.relay.change { $0.cut = [Relay.Flow(from: 0, to: 1)] }
+        bench.relay.change { $0.blocked = [Relay.Flow(from: 0, to: 1)] }
         try await Self.write([1, 2, 3], to: node)
         #expect(try await Self.read(3, from: dialer) == [1, 2, 3])
         try await Self.write([4, 5], to: dialer)
@@ -89,7 +89,7 @@ import Testing
     @Test func `a cut between two nodes is none for a client`() async throws {
         let bench = try Bench()
         let (dialer, node) = try await bench.connect(from: nil, to: 1)
-        bench.relay.change { $0.cut = [Relay.Flow(from: 0, to: 1), Relay.Flow(from: 1, to: 0)] }
+        bench.relay.change { $0.blocked = [Relay.Flow(from: 0, to: 1), Relay.Flow(from: 1, to: 0)] }
         try await Self.write([9], to: dialer)
         #expect(try await Self.read(1, from: node) == [9])
     }

@@ -25,7 +25,7 @@ package struct CrashTestSettings: Sendable {
     package var httpCallers = 6
     /// The folder for everything; created if missing.
     package var folder: String
-    /// The program that is tested: this one.
+    /// The program that is tested.
     package var executable = ownExecutable()
 
     /// The program that nodes begin with. They are switched between it and `executable` for two thirds of the time,
@@ -101,7 +101,7 @@ package final class CrashTest: Sendable {
             for disk in fleet.disks { await disk.unmount() }
         } else if !fleet.disks.isEmpty {
             report.notes.append(
-                "the nodes' files are on file systems of memory: look at them before you unmount disk1 …")
+                "the nodes' files are on file systems in memory: look at them before you unmount disk1 …")
         }
         return report
     }
@@ -240,7 +240,7 @@ package final class CrashTest: Sendable {
                         $0.work.isShort
                     }.map { "\($0.shard)-\($0.work.summary)" }
                 } catch {
-                    left.append("\(kind) does not say what its shards have still to do: \(error)")
+                    left.append("\(kind) does not list its open work: \(error)")
                 }
             }
             return left.isEmpty
@@ -248,14 +248,14 @@ package final class CrashTest: Sendable {
         if !isDone { for text in left { fail("left undone \(settings.timeout) after the last fault: \(text)") } }
     }
 
-    /// The files must say within seconds that everything is committed.
+    /// The files must show within seconds that everything is committed.
     private func waitForCommits(in folders: [String]) async {
         var difference: String?
-        let isEqual = await waitUntil(within: .seconds(10), every: .milliseconds(100)) {
+        _ = await waitUntil(within: .seconds(10), every: .milliseconds(100)) {
             difference = Self.differenceOfCommits(folders)
             return difference == nil
         }
-        if !isEqual { fail(difference ?? "the files do not agree on what is committed") }
+        if let difference { fail(difference) }
     }
 
     private static func differenceOfCommits(_ folders: [String]) -> String? {
@@ -264,8 +264,8 @@ package final class CrashTest: Sendable {
             for (position, folder) in folders.enumerated() {
                 for group in try JournalScan(folder: folder).groups() {
                     if let (node, commit) = commits[group.group], commit != group.commit {
-                        return "\(group.shard): the file of node\(node + 1) says that \(commit) is committed, "
-                            + "that of node\(position + 1) says \(group.commit)"
+                        return "\(group.shard): the file of node\(node + 1) shows that \(commit) is committed, "
+                            + "that of node\(position + 1) shows \(group.commit)"
                     }
                     commits[group.group] = (position, group.commit)
                 }
@@ -277,7 +277,7 @@ package final class CrashTest: Sendable {
             for group in try scan.groups() {
                 guard let last = last[group.replica], last > group.commit else { continue }
                 return
-                    "\(group.shard): the file of node1 says that \(group.commit) is committed, and has entries up to \(last)"
+                    "\(group.shard): the file of node1 shows that \(group.commit) is committed, and has entries up to \(last)"
             }
             return nil
         } catch {
@@ -288,9 +288,9 @@ package final class CrashTest: Sendable {
     /// Every node must end on SIGTERM.
     private func stopNodes() async {
         for position in 0..<fleet.count {
-            guard let (exit, time) = try? await fleet.terminate(position), exit != .code(0) else { continue }
-            fail(
-                "node\(position + 1): \(exit.map { "\($0)" } ?? "no end") \(time) after SIGTERM at the end of the run")
+            let (exit, time) = await fleet.terminate(position)
+            guard exit != .code(0) else { continue }
+            fail("node\(position + 1): \(exit.map { "\($0)" } ?? "no end") \(time) after SIGTERM at the end of the run")
         }
     }
 }

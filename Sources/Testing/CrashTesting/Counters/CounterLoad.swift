@@ -19,7 +19,7 @@ package struct CounterLoad: CrashLoad {
     package init() {}
 
     package mutating func runCallers(in test: CrashTest) async {
-        // Every other caller has a session. New shards have not forgotten any, so each begins at place 0.
+        // Every other caller has a session. New shards have not forgotten any, so each has epoch 0.
         names.sessions = (0..<test.settings.callers).map {
             $0 % 2 == 1 ? RequestNames.OpenSession(client: UInt64.random(in: .min ... .max), opened: 0) : nil
         }
@@ -87,7 +87,7 @@ package struct CounterLoad: CrashLoad {
         }
     }
 
-    /// How long callers over HTTP waited whose node had no fault while another one had.
+    /// How long HTTP callers of a healthy node waited during a fault of another node.
     private func measureHTTP(_ calls: [[CounterCall]], _ report: inout CrashTestReport) {
         var slowest: [Fault: [Int64]] = [:]
         for record in report.records {
@@ -196,17 +196,17 @@ private struct Caller: Sendable {
     }
 
     private func request(_ call: CounterCall) -> Request {
+        let entity = Array(names.entity(Int(call.entity)).utf8)
         guard call.isIncrement else {
             return .query(
                 EntityQuery(
-                    kind: Counter.kind, entity: Array(names.entity(Int(call.entity)).utf8), name: "balance",
-                    payload: Array("{}".utf8),
+                    kind: Counter.kind, entity: entity, name: "balance", payload: Array("{}".utf8),
                     consistency: .linearizable))
         }
         return .command(
             EntityCommand(
-                kind: Counter.kind, entity: Array(names.entity(Int(call.entity)).utf8), name: "increment",
-                payload: Array("{\"by\":\(call.by)}".utf8), request: names.id(caller: number, number: call.number)))
+                kind: Counter.kind, entity: entity, name: "increment", payload: Array("{\"by\":\(call.by)}".utf8),
+                request: names.id(caller: number, number: call.number)))
     }
 
     private func describe(_ call: CounterCall) -> String { "\(call.operation(names)) at \(call.group):\(call.index)" }
@@ -221,7 +221,7 @@ struct CounterCall: Equatable, Sendable {
     var caller: UInt32
     /// Counts the caller's increments from 1; 0 for a read.
     var number: UInt32
-    /// The amount; 0 for a read, as increments by nothing are not made.
+    /// The amount; 0 for a read.
     var by: Int32
     /// Nanoseconds on the run's clock.
     var from: Int64

@@ -32,18 +32,13 @@ struct HTTPCaller: Sendable {
             text = "GET \(path) HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
         }
         let port = ports[(Int(call.caller) + attempt) % ports.count]
-        let milliseconds = Int32(clamping: timeout.nanoseconds / 1_000_000)
+
         let answer = await withCheckedContinuation { continuation in
-            Thread.detachNewThread {
-                continuation.resume(returning: Self.exchange(text, port: port, milliseconds: milliseconds))
-            }
+            Thread.detachNewThread { continuation.resume(returning: Self.exchange(text, port: port, timeout: timeout)) }
         }
         guard let answer else {
-            return .failed(
-                RequestFailure(
-                    call.isIncrement ? .unknown : .notCommitted, .unavailable, "the connection broke, or no answer came"
-                )
-            )
+            let reason = "the connection broke, or no answer came"
+            return .failed(RequestFailure(call.isIncrement ? .unknown : .notCommitted, .unavailable, reason))
         }
         return response(answer, isIncrement: call.isIncrement)
     }
@@ -101,7 +96,7 @@ struct HTTPCaller: Sendable {
                     group: .directory, shard: 0, index: .zero, term: .zero, revision: read.revision,
                     value: Array("\(read.state.balance)".utf8)))
         case 503, 504:
-            // Only a node can say that nothing happened.
+            // Only a node's own error shows that nothing happened.
             let code = (try? JSON.decode(Unsuccessful.self, from: answer.body))?.error.code
             let isKnown = !isIncrement || code != nil && code != "outcome-unknown"
             let text = String(decoding: answer.body, as: UTF8.self)
@@ -111,19 +106,17 @@ struct HTTPCaller: Sendable {
     }
 
     private func unreadable(_ answer: Answer) -> Response {
-        .failed(
-            RequestFailure(
-                .invalid, .malformed,
-                "HTTP \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))"))
+        let text = String(decoding: answer.body.prefix(300), as: UTF8.self)
+        return .failed(RequestFailure(.invalid, .malformed, "HTTP \(answer.status): \(text)"))
     }
 
     // MARK: One exchange
 
     /// Nil if the connection cannot be made, breaks, or the answer does not come in time.
-    private static func exchange(_ request: String, port: Int, milliseconds: Int32) -> Answer? {
+    private static func exchange(_ request: String, port: Int, timeout: Duration) -> Answer? {
         guard let file = Sockets.connect(port) else { return nil }
         defer { close(file) }
-        let deadline = ContinuousClock.now + .milliseconds(Int64(milliseconds))
+        let deadline = ContinuousClock.now + timeout
         var out = Array(request.utf8)[...]
         while !out.isEmpty {
             guard wait(file, for: POLLOUT, until: deadline) else { return nil }
@@ -159,7 +152,7 @@ struct HTTPCaller: Sendable {
         }
     }
 
-    /// The answer of a connection that the node has closed behind it: the body is the rest, as long as the head says.
+    /// Parses all bytes of a closed connection. Nil if the answer is incomplete.
     static func parse(_ bytes: [UInt8]) -> Answer? {
         guard let end = bytes.firstRange(of: Array("\r\n\r\n".utf8)) else { return nil }
         let lines = String(decoding: bytes[..<end.lowerBound], as: UTF8.self).components(separatedBy: "\r\n")

@@ -13,13 +13,11 @@ struct Proof {
     /// Judges every entity's history, the last reads included.
     mutating func judge(_ calls: [[CounterCall]], last: [CounterCall?], names: RequestNames) {
         var byEntity = Array(repeating: [Operation](), count: last.count)
-        for call in calls.joined() { byEntity[Int(call.entity)].append(call.operation(names)) }
-        for (entity, call) in last.enumerated() {
-            if let call { byEntity[entity].append(call.operation(names)) }
+        for call in (calls + [last.compactMap { $0 }]).joined() {
+            byEntity[Int(call.entity)].append(call.operation(names))
         }
-        let check = CounterCheck()
         for (entity, history) in byEntity.enumerated() {
-            switch check.judge(history) {
+            switch CounterCheck().judge(history) {
             case .linearizable: break
             case .violated(let violation): findings.add("not linearizable: \(violation)")
             case .undecided(_, let reason): findings.add("\(names.entity(entity)): not judged: \(reason)")
@@ -29,49 +27,26 @@ struct Proof {
         }
     }
 
-    /// Compares every node's journal with what callers were told, and the journals with each other.
+    /// Compares every node's journal with the callers' answers, and the journals with each other.
     mutating func examine(folders: [String], calls: [[CounterCall]], last: [CounterCall?], names: RequestNames)
         throws(ChildError)
     {
         let sent = SentIncrements(calls, names: names, entities: last.count)
-        var journals: [JournalCheck] = []
+        var nodes: [NodeLogs] = []
         for (position, folder) in folders.enumerated() {
-            let journal = try JournalCheck(folder: folder, node: "node\(position + 1)", sent: sent)
+            var journal = JournalCheck(node: nodeName(position), sent: sent)
+            nodes.append(try journal.read(folder))
+            journal.checkBalances(last)
             findings.add(journal.findings)
-            checkBalances(journal, sent, last)
-            journals.append(journal)
         }
-        var comparison = ReplicaComparison()
-        comparison.compare(journals.map { ($0.node, $0.logs) })
+        let comparison = ReplicaComparison(nodes)
         findings.add(comparison.findings)
         (entriesCompared, replicas) = (comparison.entriesCompared, comparison.replicas)
     }
 
-    /// The last read of an entity must equal the sum of its events, and what callers were told plus unknown outcomes.
-    private mutating func checkBalances(_ journal: JournalCheck, _ sent: SentIncrements, _ last: [CounterCall?]) {
-        var told = Array(repeating: Int64(0), count: last.count)
-        for (caller, calls) in sent.increments.enumerated() {
-            for (position, call) in calls.enumerated() {
-                let happened = call.ending == .answered || journal.counts[caller][position] > 0
-                if happened { told[Int(call.entity)] += Int64(call.by) }
-            }
-        }
-        for (entity, call) in last.enumerated() {
-            guard let call, let sum = journal.sums[entity] else { continue }
-            let name = sent.names.entity(entity)
-            if call.value != sum {
-                findings.add("\(name) was read as \(call.value); its events on \(journal.node) add up to \(sum)")
-            }
-            if call.value != told[entity] {
-                findings.add(
-                    "\(name) was read as \(call.value); the increments that were answered, or are there, add up to \(told[entity])"
-                )
-            }
-        }
-    }
 }
 
-/// What callers were told, by request id.
+/// The callers' increments, by request id.
 private struct SentIncrements: Sendable {
     let names: RequestNames
     /// A caller's increments in the order of their numbers, from 1 on.
@@ -97,14 +72,13 @@ private struct SentIncrements: Sendable {
     }
 
     /// The caller and increment of an entry; nil if no caller sent it.
-    func find(_ row: JournalScan.Row) -> (caller: Int, position: Int)? {
+    func find(_ request: RequestID?) -> (caller: Int, position: Int)? {
         let caller: Int
-        let number: Int64
-        if let key = row.key {
-            guard let parsed = names.parse(key: key) else { return nil }
-            (caller, number) = (parsed.caller, Int64(parsed.number))
-        } else if let client = row.sessionClient, let found = callerOfClient[client] {
-            (caller, number) = (found, row.requestNumber)
+        let number: UInt64
+        if case .key(let key)? = request, let parsed = names.parse(key: key) {
+            (caller, number) = (parsed.caller, UInt64(parsed.number))
+        } else if case .session(let session)? = request, let found = callerOfClient[session.client] {
+            (caller, number) = (found, session.number)
         } else {
             return nil
         }
@@ -113,69 +87,71 @@ private struct SentIncrements: Sendable {
     }
 }
 
-/// Compares one node's journal with what callers were told.
+/// Compares one node's journal with the callers' answers.
 private struct JournalCheck {
-    let node: String
-    private(set) var logs: [UInt32: ReplicaLog] = [:]
-    /// How often each increment is among the committed events, by caller and position.
-    private(set) var counts: [[UInt8]]
-    /// What the committed events of each entity add up to; nil for entities whose shard is not here from its first
-    /// entry on.
-    private(set) var sums: [Int64?]
-    private(set) var committedEvents: Int64 = 0
+    private let node: String
+    private let sent: SentIncrements
     private(set) var findings = Findings()
-    private var revisions: [Int64]
+    /// How often each increment is among the committed events, by caller and position.
+    private var counts: [[UInt8]]
+    /// The sum of each entity's committed events; nil unless its shard is here from its first entry on.
+    private var sums: [Int64?]
+    private var revisions: [UInt64]
+    private var committedEvents: Int64 = 0
 
-    /// Reads a node's whole file.
-    init(folder: String, node: String, sent: SentIncrements) throws(ChildError) {
-        self.node = node
+    init(node: String, sent: SentIncrements) {
+        (self.node, self.sent) = (node, sent)
         counts = sent.increments.map { Array(repeating: 0, count: $0.count) }
         sums = Array(repeating: nil, count: sent.entities)
         revisions = Array(repeating: 0, count: sent.entities)
+    }
+
+    /// Reads and checks the node's whole file.
+    mutating func read(_ folder: String) throws(ChildError) -> NodeLogs {
         let scan = try JournalScan(folder: folder)
-        let found = try scan.logs(of: node) { row, group in if group.kind == "counter" { take(row, group, sent) } }
-        logs = found.logs
+        let found = try scan.logs(of: node) { if $0.group.kind == "counter" { add($0) } }
         findings.add(found.findings)
         let shown = try scan.eventsInView()
         if shown != committedEvents {
             findings.add("\(node): the events view shows \(shown) events of counters, \(committedEvents) are committed")
         }
-        checkCounts(sent)
+        checkCounts(found.logs)
+        return found
     }
 
-    private mutating func take(_ row: JournalScan.Row, _ group: JournalScan.Group, _ sent: SentIncrements) {
+    private mutating func add(_ row: JournalScan.Row) {
         committedEvents += 1
-        guard let entity = sent.names.number(ofEntity: row.entity), entity < sent.entities, let found = sent.find(row)
+        guard let entity = sent.names.number(ofEntity: row.record.entity), entity < sent.entities,
+            let (caller, position) = sent.find(row.record.request)
         else {
-            return findings.add("\(node): \(group.shard) has an entry \(row.index) that no caller asked for")
+            return findings.add("\(node): \(row.group.shard) has an entry \(row.index) that no caller asked for")
         }
-        let call = sent.increments[found.caller][found.position]
-        counts[found.caller][found.position] &+= counts[found.caller][found.position] < 255 ? 1 : 0
-        if group.first == 1 { sums[entity] = (sums[entity] ?? 0) + Int64(call.by) }
-        check(row, call, entity, group, sent)
+        let call = sent.increments[caller][position]
+        if counts[caller][position] < .max { counts[caller][position] += 1 }
+        if row.group.first == 1 { sums[entity] = (sums[entity] ?? 0) + Int64(call.by) }
+        check(row, call, entity)
     }
 
-    /// The entry must be what its caller asked for and, if answered, was told.
-    private mutating func check(
-        _ row: JournalScan.Row, _ call: CounterCall, _ entity: Int, _ group: JournalScan.Group, _ sent: SentIncrements
-    ) {
+    /// The entry must match its caller's request and answer.
+    private mutating func check(_ row: JournalScan.Row, _ call: CounterCall, _ entity: Int) {
+        let (group, record) = (row.group, row.record)
         var wrong: [String] = []
         if Int(call.entity) != entity { wrong.append("entity \(sent.names.entity(entity))") }
-        if row.events != Array("[{\"incremented\":{\"by\":\(call.by)}}]".utf8) {
-            wrong.append("events \(String(decoding: row.events, as: UTF8.self))")
+        if record.events != Array("[{\"incremented\":{\"by\":\(call.by)}}]".utf8) {
+            wrong.append("events \(String(decoding: record.events, as: UTF8.self))")
         }
-        if group.first == 1, row.firstRevision != revisions[entity] + 1 {
-            wrong.append("revision \(row.firstRevision) after \(revisions[entity])")
+        if group.first == 1, record.firstRevision != revisions[entity] &+ 1 {
+            wrong.append("revision \(record.firstRevision) after \(revisions[entity])")
         }
-        revisions[entity] = row.firstRevision
+        revisions[entity] = record.firstRevision
         if call.ending == .answered {
-            if call.group != group.group || call.index != UInt64(row.index) {
-                wrong.append("place \(group.group):\(row.index)")
+            if call.group != group.group || call.index != row.index {
+                wrong.append("position \(group.group):\(row.index)")
             }
-            if call.term != UInt64(row.term) { wrong.append("term \(row.term)") }
-            if call.revision != UInt64(row.firstRevision) { wrong.append("revision \(row.firstRevision)") }
-            if row.reply != Array("\(call.value)".utf8) {
-                wrong.append("reply \(String(decoding: row.reply, as: UTF8.self))")
+            if call.term != row.term { wrong.append("term \(row.term)") }
+            if call.revision != record.firstRevision { wrong.append("revision \(record.firstRevision)") }
+            if record.reply != Array("\(call.value)".utf8) {
+                wrong.append("reply \(String(decoding: record.reply, as: UTF8.self))")
             }
         }
         guard !wrong.isEmpty else { return }
@@ -185,16 +161,30 @@ private struct JournalCheck {
     }
 
     /// Each answered increment exactly once; each of unknown outcome once at most.
-    private mutating func checkCounts(_ sent: SentIncrements) {
-        for (caller, calls) in sent.increments.enumerated() {
-            for (position, call) in calls.enumerated() {
-                let count = counts[caller][position]
-                if call.ending == .answered {
-                    guard let log = logs[call.group], log.group.first <= call.index else { continue }
-                    if count != 1 { findings.add("\(node) has \(count) times: \(call.operation(sent.names))") }
-                } else if count > 1 {
-                    findings.add("\(node) has \(count) times: \(call.operation(sent.names))")
-                }
+    private mutating func checkCounts(_ logs: [UInt32: ReplicaLog]) {
+        for (call, count) in zip(sent.increments.joined(), counts.joined()) {
+            if call.ending == .answered {
+                guard count != 1, let log = logs[call.group], log.group.first <= call.index else { continue }
+            } else if count <= 1 {
+                continue
+            }
+            findings.add("\(node) has \(count) times: \(call.operation(sent.names))")
+        }
+    }
+
+    /// An entity's last read must equal the sum of its events, and that of the increments that were answered or committed.
+    mutating func checkBalances(_ last: [CounterCall?]) {
+        var expected = Array(repeating: Int64(0), count: last.count)
+        for (call, count) in zip(sent.increments.joined(), counts.joined()) where call.ending == .answered || count > 0
+        {
+            expected[Int(call.entity)] += Int64(call.by)
+        }
+        for (entity, call) in last.enumerated() {
+            guard let call, let sum = sums[entity] else { continue }
+            let read = "\(sent.names.entity(entity)) was read as \(call.value)"
+            if call.value != sum { findings.add("\(read); its events on \(node) add up to \(sum)") }
+            if call.value != expected[entity] {
+                findings.add("\(read); the answered or committed increments add up to \(expected[entity])")
             }
         }
     }

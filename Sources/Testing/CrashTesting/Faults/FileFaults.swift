@@ -1,4 +1,3 @@
-import CHoldfastSQLite
 import Foundation
 import HoldfastDirectory
 import HoldfastEngine
@@ -12,6 +11,10 @@ import HoldfastShards
 
 /// Faults of the nodes' files and folders.
 extension Nemesis {
+    private func fail(_ victim: Int, _ finding: String) async {
+        test.fail("node\(victim + 1) \(finding): \(await fleet.endOfLog(victim))")
+    }
+
     // MARK: Kills at named points
 
     private static let points = KillPoint.allCases.filter { $0 != .migration && $0 != .birth && $0 != .install }
@@ -22,8 +25,8 @@ extension Nemesis {
         let point = Self.points.randomElement(using: &generator)!
         let countMax =
             switch point {
-            case .opened: 1;
-            case .checkpoint, .reclaim: 3;
+            case .opened: 1
+            case .checkpoint, .reclaim: 3
             default: 60
             }
         let count = Int.random(in: 1...countMax, using: &generator)
@@ -34,8 +37,7 @@ extension Nemesis {
         if exit == .signal(9) {
             report.pointsReached[point.rawValue, default: 0] += 1
         } else if let exit {
-            test.fail(
-                "node\(victim + 1) ended with \(exit) on its way to \(point.rawValue): \(await fleet.endOfLog(victim))")
+            await fail(victim, "ended with \(exit) on its way to \(point.rawValue)")
         } else {
             try await fleet.kill(victim)
         }
@@ -50,34 +52,27 @@ extension Nemesis {
     func flip(_ step: PlannedFault) async throws {
         var generator = RandomGenerator(seed: step.choices)
         let victim = step.victims[0]
-        // Losing a second copy before the first is replaced would be a real loss of data.
-        try await cluster.waitUntilSettled(timeout: settings.timeout)
-        let member = await member(at: victim)
+        let member = try await settledMember(at: victim)
         record.at = test.now
         try await fleet.kill(victim)
         let folder = await fleet.folders[victim]
         let names = ["journal.db", "journal.db-wal"].filter { (Self.size(folder + "/" + $0) ?? 0) > 0 }
         guard let name = names.randomElement(using: &generator),
-            let place = Self.flipBit(folder + "/" + name, &generator)
-        else {
-            return try await restart([victim])
-        }
+            let location = Self.flipBit(folder + "/" + name, &generator)
+        else { return try await restart([victim]) }
         report.flips.made += 1
         let problem = Self.verify(folder)
         let node = try await fleet.start(victim)
         _ = await waitUntil(within: settings.timeout) { node.isReady || node.process.exit != nil }
         // Damage that it finds while it serves must end it, too.
         try await Task.sleep(for: .milliseconds(step.down))
-        if let exit = await fleet.takeExit(victim) {
+        if let exit = await fleet.reap(victim) {
             report.flips.refused += 1
-            if exit != .code(74) {
-                test.fail(
-                    "node\(victim + 1) ended with \(exit) after \(name), \(place): \(await fleet.endOfLog(victim))")
-            }
-        } else if problem != nil {
+            if exit != .code(74) { await fail(victim, "ended with \(exit) after \(name), \(location)") }
+        } else if let problem {
             report.flips.verified += 1
             if name.hasSuffix("-wal") {
-                test.fail("node\(victim + 1) served with \(name) damaged at \(place): \(problem!)")
+                test.fail("node\(victim + 1) served with \(name) damaged at \(location): \(problem)")
             }
             try await fleet.kill(victim)
         } else {
@@ -95,14 +90,14 @@ extension Nemesis {
     private static func flipBit(_ path: String, _ generator: inout RandomGenerator) -> String? {
         guard let size = size(path), let file = FileHandle(forUpdatingAtPath: path) else { return nil }
         defer { try? file.close() }
-        let place = Int.random(in: 0..<size, using: &generator)
+        let offset = Int.random(in: 0..<size, using: &generator)
         let bit = UInt8.random(in: 0..<8, using: &generator)
         do {
-            try file.seek(toOffset: UInt64(place))
+            try file.seek(toOffset: UInt64(offset))
             guard let byte = try file.read(upToCount: 1)?.first else { return nil }
-            try file.seek(toOffset: UInt64(place))
+            try file.seek(toOffset: UInt64(offset))
             try file.write(contentsOf: [byte ^ 1 << bit])
-            return "byte \(place), bit \(bit)"
+            return "byte \(offset), bit \(bit)"
         } catch {
             return nil
         }
@@ -136,19 +131,19 @@ extension Nemesis {
         try await cluster.waitUntilSettled(timeout: settings.timeout)
     }
 
-    /// The number of the node at a position.
-    private func member(at position: Int) async -> NodeID? {
+    /// The number of a node that is about to lose its data. Waits until the cluster has settled, as losing a second copy
+    /// before the first is replaced would be a real loss.
+    private func settledMember(at position: Int) async throws -> NodeID? {
+        try await cluster.waitUntilSettled(timeout: settings.timeout)
         guard let map = try? await cluster.clusterMap(timeout: .seconds(5)) else { return nil }
-        return map.members.filter { $0.address.description == fleet.addresses[position] && $0.status != .removed }.map(
-            \.id
-        ).max()
+        let members = map.members.filter { $0.address.description == fleet.addresses[position] }
+        return members.filter { $0.status != .removed }.map(\.id).max()
     }
 
     /// Copies a folder, lets the node continue, and then puts the copy in its place. The cluster must refuse it.
     func putBackOldCopy(_ step: PlannedFault) async throws {
         let victim = step.victims[0]
-        try await cluster.waitUntilSettled(timeout: settings.timeout)
-        let member = await member(at: victim)
+        let member = try await settledMember(at: victim)
         record.at = test.now
         try await fleet.kill(victim)
         try await fleet.copyFolder(victim)
@@ -183,22 +178,24 @@ extension Nemesis {
         for victim in step.victims { fleet.disks[victim].free() }
         var ended: [Int] = []
         for victim in step.victims {
-            guard let exit = await fleet.takeExit(victim) else { continue }
+            guard let exit = await fleet.reap(victim) else { continue }
             ended.append(victim)
-            if exit != .code(69) {
-                test.fail(
-                    "node\(victim + 1) ended with \(exit) on a full disk: \(await fleet.endOfLog(victim))")
-            }
+            if exit != .code(69) { await fail(victim, "ended with \(exit) on a full disk") }
         }
         try await restart(ended)
     }
 
-    /// Lets another program hold a transaction on the victim's file.
-    func holdTransaction(_ step: PlannedFault) async throws {
+    /// Keeps a transaction open on the victim's file, as `sqlite3` might.
+    func openTransaction(_ step: PlannedFault) async throws {
         let folder = await fleet.folders[step.victims[0]]
-        let transaction =
-            try step.fault == .reader ? OutsideTransaction.reading(folder) : OutsideTransaction.locking(folder)
-        defer { transaction.end() }
+        let file = try SQLiteFile(folder: folder, isWritable: step.fault == .locker)
+        if step.fault == .locker {
+            try file.run("BEGIN IMMEDIATE")
+        } else {
+            try file.run("BEGIN")
+            try file.run("SELECT count(*) FROM journal")
+        }
+        defer { try? file.run("ROLLBACK") }
         try await Task.sleep(for: .milliseconds(step.down))
     }
 
@@ -206,7 +203,7 @@ extension Nemesis {
 
     /// What happens to the files of a running node.
     private enum Loss: CaseIterable {
-        case folderMoved, folderDeleted, fileDeleted, walDeleted, fileCut
+        case folderMoved, folderDeleted, fileDeleted, walDeleted, fileTruncated
     }
 
     /// How long the node may take to notice. Under load it must stop before it acknowledges anything, and when idle
@@ -215,12 +212,10 @@ extension Nemesis {
 
     /// Moves, deletes or truncates a running node's files. The node must stop with 74. If its folder was moved, it
     /// returns with it; otherwise it is replaced.
-    func takeAway(_ step: PlannedFault) async throws {
+    func removeFiles(_ step: PlannedFault) async throws {
         var generator = RandomGenerator(seed: step.choices)
         let victim = step.victims[0]
-        // Losing a second copy before the first is replaced would be a real loss of data.
-        try await cluster.waitUntilSettled(timeout: settings.timeout)
-        let member = await member(at: victim)
+        let member = try await settledMember(at: victim)
         let folder = await fleet.folders[victim]
         let loss = Loss.allCases.randomElement(using: &generator)!
         let files = FileManager.default
@@ -230,12 +225,12 @@ extension Nemesis {
         case .folderDeleted: try files.removeItem(atPath: folder)
         case .fileDeleted: try files.removeItem(atPath: folder + "/journal.db")
         case .walDeleted: try files.removeItem(atPath: folder + "/journal.db-wal")
-        case .fileCut: truncate(folder + "/journal.db", 0)
+        case .fileTruncated: truncate(folder + "/journal.db", 0)
         }
         let exit = await fleet.waitForExit(victim, within: Self.noticedWithin)
         if exit != .code(74) {
             let end = exit.map { "ended with \($0)" } ?? "went on for \(Self.noticedWithin)"
-            test.fail("node\(victim + 1) \(end) after \(loss): \(await fleet.endOfLog(victim))")
+            await fail(victim, "\(end) after \(loss)")
             if exit == nil { try await fleet.kill(victim) }
         }
         try await Task.sleep(for: .milliseconds(step.down))
@@ -246,47 +241,4 @@ extension Nemesis {
             try await replace(victim, member)
         }
     }
-}
-
-/// Another program that opens a running node's file, as `sqlite3` would. It is this program itself.
-private final class OutsideTransaction {
-    private var connection: OpaquePointer?
-
-    /// Begins a transaction that reads, and holds it.
-    static func reading(_ folder: String) throws(ChildError) -> OutsideTransaction {
-        let transaction = try OutsideTransaction(folder, SQLITE_OPEN_READONLY)
-        try transaction.run("BEGIN")
-        try transaction.run("SELECT count(*) FROM journal")
-        return transaction
-    }
-
-    /// Takes the write lock, and holds it.
-    static func locking(_ folder: String) throws(ChildError) -> OutsideTransaction {
-        let transaction = try OutsideTransaction(folder, SQLITE_OPEN_READWRITE)
-        try transaction.run("BEGIN IMMEDIATE")
-        return transaction
-    }
-
-    private init(_ folder: String, _ flags: Int32) throws(ChildError) {
-        guard sqlite3_open_v2(folder + "/journal.db", &connection, flags, nil) == SQLITE_OK else {
-            throw ChildError("\(folder): \(String(cString: sqlite3_errmsg(connection)))")
-        }
-        sqlite3_busy_timeout(connection, 5_000)
-        // It must not create files if the node has ended before it closes.
-        _ = holdfast_sqlite3_db_config_flag(connection, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
-    }
-
-    private func run(_ sql: String) throws(ChildError) {
-        guard sqlite3_exec(connection, sql, nil, nil, nil) == SQLITE_OK else {
-            throw ChildError("\(sql): \(String(cString: sqlite3_errmsg(connection)))")
-        }
-    }
-
-    func end() {
-        sqlite3_exec(connection, "ROLLBACK", nil, nil, nil)
-        sqlite3_close_v2(connection)
-        connection = nil
-    }
-
-    deinit { if connection != nil { end() } }
 }

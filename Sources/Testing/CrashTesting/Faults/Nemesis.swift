@@ -78,16 +78,16 @@ final class Nemesis {
         case .pause: try await pause(step)
         case .terminate: try await terminate(step)
         case .point: try await killAtPoint(step)
-        case .cut: try await cut(step)
+        case .cut: try await partition(step)
         case .netns: try await losePackets(step)
         case .delay: try await delay(step)
         case .full: try await fill(step)
         case .flip: try await flip(step)
         case .old: try await putBackOldCopy(step)
         case .twice: try await startTwice(step)
-        case .reader, .locker: try await holdTransaction(step)
+        case .reader, .locker: try await openTransaction(step)
         case .clock: try await stepClocks(step)
-        case .gone: try await takeAway(step)
+        case .gone: try await removeFiles(step)
         case .trap, .loop: try await runBrokenCode(step)
         case .upgrade: try await changePrograms(step)
         }
@@ -119,7 +119,7 @@ final class Nemesis {
 
     private func terminate(_ step: PlannedFault) async throws {
         for victim in step.victims {
-            let (exit, time) = try await fleet.terminate(victim)
+            let (exit, time) = await fleet.terminate(victim)
             if exit != .code(0) {
                 let end = exit.map { "ended with \($0)" } ?? "did not end"
                 test.fail("node\(victim + 1) \(end) \(time) after SIGTERM; it must exit 0 within 5 s")
@@ -141,9 +141,7 @@ final class Nemesis {
         record.restartedAt = test.now
         record.startTimes = try await withThrowingTaskGroup(of: Duration.self) { group in
             for victim in victims { group.addTask { [fleet] in try await fleet.startUntilReady(victim) } }
-            var times: [Duration] = []
-            for try await time in group { times.append(time) }
-            return times
+            return try await group.reduce(into: []) { $0.append($1) }
         }
     }
 
@@ -162,15 +160,15 @@ final class Nemesis {
     private func aim(_ step: inout PlannedFault, _ owners: [(group: UInt32, owner: Int)]) {
         let counts = (0..<fleet.count).map { node in owners.count { $0.owner == node } }
         guard let most = counts.max(), most > 0, let target = counts.firstIndex(of: most) else { return }
-        if let place = step.victims.firstIndex(of: target) {
-            step.victims.swapAt(0, place)
+        if let index = step.victims.firstIndex(of: target) {
+            step.victims.swapAt(0, index)
         } else {
             step.victims[0] = target
         }
     }
 
     private func describe(_ record: FaultRecord) -> String {
-        let names = record.victims.sorted().map { "node\($0 + 1)" }.joined(separator: ", ")
+        let names = record.victims.sorted().map(nodeName).joined(separator: ", ")
         let again = record.wasKilledAgain ? ", one of them killed again while it started" : ""
         let start = record.startTimes.max().map { ", ready after \($0.nanoseconds / 1_000_000) ms" } ?? ""
         return "\(record.at / 1_000_000) ms: \(record.fault.rawValue) \(names)\(again)\(start)"
@@ -178,16 +176,16 @@ final class Nemesis {
 
     // MARK: The network
 
-    /// Cuts the victims off: completely, in one direction, or from some of the others; with or without clients.
-    private func cut(_ step: PlannedFault) async throws {
+    /// Isolates the victims: completely, in one direction, or from some of the others; with or without clients.
+    private func partition(_ step: PlannedFault) async throws {
         guard let relay = fleet.relay else { return }
-        let flows = cutFlows(step)
-        relay.change { $0.cut = flows }
+        let flows = blockedFlows(step)
+        relay.change { $0.blocked = flows }
         try await Task.sleep(for: .milliseconds(step.down))
         relay.heal()
     }
 
-    /// Makes the same cuts without a relay. Some complete ones disconnect the node's virtual cable.
+    /// Makes the same partitions without a relay. Some complete ones disconnect the node's virtual cable.
     private func losePackets(_ step: PlannedFault) async throws {
         guard let network = fleet.network else { return }
         if step.choices % 4 == 0 {
@@ -195,14 +193,14 @@ final class Nemesis {
             try await Task.sleep(for: .milliseconds(step.down))
             for victim in step.victims { try await network.plug(victim, isIn: true) }
         } else {
-            let flows = cutFlows(step)
+            let flows = blockedFlows(step)
             try await network.lose(flows)
             try await Task.sleep(for: .milliseconds(step.down))
             try await network.restore(flows)
         }
     }
 
-    private func cutFlows(_ step: PlannedFault) -> Set<Relay.Flow> {
+    private func blockedFlows(_ step: PlannedFault) -> Set<Relay.Flow> {
         var generator = RandomGenerator(seed: step.choices)
         let others = (0..<settings.nodes).filter { !step.victims.contains($0) }
         let part = Array(others.shuffled(using: &generator).prefix(max(1, others.count / 2)))

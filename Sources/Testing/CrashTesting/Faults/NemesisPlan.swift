@@ -12,7 +12,7 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     case terminate
     /// A restart of one node that ends itself at a named point of its journal's work (`KillPoint`).
     case point
-    /// Up to a minority is cut off: completely, in one direction, or from some of the others.
+    /// Up to a minority is isolated: completely, in one direction, or from some of the others.
     case cut
     /// Like `cut`, with each node in a network namespace of its own: packets are lost, and sockets see no error.
     case netns
@@ -60,7 +60,7 @@ struct PlannedFault: Hashable, Sendable {
     var strikesOwner: Bool
     /// Milliseconds until the victims are restarted or resumed.
     var down: Int64
-    /// Random bits for further choices: the type of cut, the flipped bit.
+    /// Random bits for further choices: the type of partition, the flipped bit.
     var choices: UInt64
     /// Milliseconds after which the restarted first victim is killed again.
     var killAgainAfter: Int64?
@@ -71,7 +71,6 @@ struct PlannedFault: Hashable, Sendable {
 /// The same seed gives the same faults after the same pauses to the same nodes, or to the node that owns most shards.
 /// The timing of the nodes differs.
 struct NemesisPlan {
-
     private let settings: CrashTestSettings
     private var generator: RandomGenerator
     private var drawn = 0
@@ -121,9 +120,7 @@ struct NemesisPlan {
     private mutating func drawFault() -> Fault {
         if settings.earlierProgram != nil, drawn % 2 == 1 { return .upgrade }
         let single = settings.faults.filter { $0 != .killall }
-        guard settings.faults.contains(.killall), !single.isEmpty else {
-            return draw(from: settings.faults)
-        }
+        guard settings.faults.contains(.killall), !single.isEmpty else { return draw(from: settings.faults) }
         let strikesAll = drawn == 2 || Int.random(in: 0..<6, using: &generator) == 0
         return strikesAll ? .killall : draw(from: single)
     }

@@ -18,31 +18,28 @@ extension Nemesis {
         record.at = test.now
         let isRefused = await waitUntil(within: settings.timeout) { await execution.isFatal(on: entity) }
         if !isRefused { test.fail("\(execution) was not refused as fatal within \(settings.timeout)") }
-        var ended = await takeEnded()
+        var ended = await reapAll()
         try await Task.sleep(for: .milliseconds(step.down))
         try await restart(ended)
         record.victims = ended
         // A process that knows of the crash must not crash as well. A missing answer or *not committed* does not show
         // that it knows.
         let isKnown = await waitUntil(within: settings.timeout) { await execution.isFatal(on: entity) }
-        if !isKnown {
-            test.fail("\(execution) was not refused as fatal again within \(settings.timeout)")
-        }
-        ended += await takeEnded()
+        if !isKnown { test.fail("\(execution) was not refused as fatal again within \(settings.timeout)") }
+        ended += await reapAll()
         if ended.count > 1 {
-            test.fail(
-                "\(execution) ended \(ended.count) processes: \(ended.map { "node\($0 + 1)" }.joined(separator: ", "))")
+            test.fail("\(execution) ended \(ended.count) processes: \(ended.map(nodeName).joined(separator: ", "))")
             try await restart(Array(ended.dropFirst(record.victims.count)))
         }
     }
 
     /// The nodes that have ended. Waits until all others answer, as a node in a loop runs until its watchdog ends it.
-    private func takeEnded() async -> [Int] {
+    private func reapAll() async -> [Int] {
         var ended: [Int] = []
         for position in 0..<fleet.count {
             var hasEnded = false
             _ = await waitUntil(within: settings.timeout, every: .milliseconds(100)) {
-                hasEnded = await fleet.takeExit(position) != nil
+                hasEnded = await fleet.reap(position) != nil
                 return if hasEnded { true } else { await answers(position) }
             }
             if hasEnded { ended.append(position) }
@@ -104,7 +101,7 @@ extension Nemesis {
             if step.choices >> victim & 1 == 0 {
                 try await fleet.kill(victim)
             } else {
-                _ = try await fleet.terminate(victim)
+                _ = await fleet.terminate(victim)
             }
             await fleet.changeProgram(victim)
             try await Task.sleep(for: .milliseconds(step.down))
@@ -119,7 +116,7 @@ extension Nemesis {
     func finishUpgrade() async throws {
         for position in 0..<fleet.count {
             guard !(await fleet.isCurrent(position)) else { continue }
-            _ = try await fleet.terminate(position)
+            _ = await fleet.terminate(position)
             await fleet.changeProgram(position)
             try await fleet.startUntilReady(position)
         }

@@ -1,10 +1,10 @@
 import Foundation
 import HoldfastProcesses
 
-// What a run gives its nodes in place of the machine's own network, disks and clocks.
+// A run's own network, disks and clocks, which faults can change.
 
-/// A network for a run: each node is in a network namespace, and all are on one bridge with this process. Cuts lose
-/// packets like real ones: sockets see no error.
+/// A network for a run: each node is in a network namespace, and all are on one bridge with this process. Partitions
+/// lose packets like real ones: sockets see no error.
 ///
 /// Needs root and `ip` (iproute2), on Linux. Removed when this process ends in any way.
 struct Namespaces: Sendable {
@@ -54,7 +54,7 @@ struct Namespaces: Sendable {
         }
     }
 
-    func remove() async { for arguments in removal { _ = try? await Tool.run("ip", arguments) } }
+    func remove() async { for arguments in removal { _ = try? await runTool("ip", arguments) } }
 
     /// Deleting a namespace removes its end of the cable, and with it the other end.
     private var removal: [[String]] { (0..<count).map { ["netns", "del", space($0)] } + [["link", "del", tag]] }
@@ -67,7 +67,7 @@ struct Namespaces: Sendable {
     private func device(_ node: Int) -> String { "\(tag)v\(node + 1)" }
     private static func hardware(_ node: Int?) -> String { "02:00:00:00:00:" + (node.map { "0\($0 + 1)" } ?? "fe") }
 
-    // MARK: Cuts
+    // MARK: Partitions
 
     /// Sends these flows to a hardware address that does not exist.
     func lose(_ flows: Set<Relay.Flow>) async throws(ChildError) {
@@ -79,10 +79,10 @@ struct Namespaces: Sendable {
     }
 
     private func point(_ flow: Relay.Flow, to hardware: String) async throws(ChildError) {
-        let place = flow.from.map { ["-n", space($0)] } ?? []
+        let namespace = flow.from.map { ["-n", space($0)] } ?? []
         let device = flow.from == nil ? tag : "eth0"
         try await ip(
-            place + ["neigh", "replace", address(flow.to), "lladdr", hardware, "dev", device, "nud", "permanent"])
+            namespace + ["neigh", "replace", address(flow.to), "lladdr", hardware, "dev", device, "nud", "permanent"])
     }
 
     /// Disconnects a node's virtual cable, or connects it again.
@@ -93,7 +93,7 @@ struct Namespaces: Sendable {
     private func ip(_ arguments: String...) async throws(ChildError) { try await ip(arguments) }
 
     private func ip(_ arguments: [String]) async throws(ChildError) {
-        guard try await Tool.run("ip", arguments) == .code(0) else {
+        guard try await runTool("ip", arguments) else {
             throw ChildError("`ip \(arguments.joined(separator: " "))` failed")
         }
     }
@@ -116,11 +116,8 @@ struct SmallDisk: Sendable {
             do {
                 try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
                 Lifeline.shared.undoAtEnd("umount -l '\(folder)'")
-                guard
-                    try await Tool.run("mount", ["-t", "tmpfs", "-o", "size=\(bytes),mode=700", "tmpfs", folder])
-                        == .code(0)
-                else { return nil }
-                return SmallDisk(folder: folder)
+                let arguments = ["-t", "tmpfs", "-o", "size=\(bytes),mode=700", "tmpfs", folder]
+                return try await runTool("mount", arguments) ? SmallDisk(folder: folder) : nil
             } catch {
                 return nil
             }
@@ -129,7 +126,7 @@ struct SmallDisk: Sendable {
         #endif
     }
 
-    func unmount() async { _ = try? await Tool.run("umount", ["-l", folder]) }
+    func unmount() async { _ = try? await runTool("umount", ["-l", folder]) }
 
     /// Writes until there is no room for another byte.
     func fill() {
@@ -146,19 +143,15 @@ struct SmallDisk: Sendable {
     func free() { unlink(ballast) }
 }
 
-/// Another program, run to its end.
-private enum Tool {
-    static func run(_ name: String, _ arguments: [String], timeout: Duration = .seconds(10)) async throws(ChildError)
-        -> ExitStatus?
-    {
-        let paths = ["/usr/sbin/", "/sbin/", "/usr/bin/", "/bin/"]
-        guard let folder = paths.first(where: { access($0 + name, X_OK) == 0 }) else {
-            throw ChildError("\(name) is not installed")
-        }
-        let process = try ChildProcess.start(
-            ChildProcess.Launch(executable: folder + name, arguments: arguments, errorFile: "/dev/null"))
-        return await process.waitForExit(timeout: timeout)
+/// Runs a program of the system, and returns whether it succeeded.
+private func runTool(_ name: String, _ arguments: [String]) async throws(ChildError) -> Bool {
+    let paths = ["/usr/sbin/", "/sbin/", "/usr/bin/", "/bin/"]
+    guard let folder = paths.first(where: { access($0 + name, X_OK) == 0 }) else {
+        throw ChildError("\(name) is not installed")
     }
+    let process = try ChildProcess.start(
+        ChildProcess.Launch(executable: folder + name, arguments: arguments, errorFile: "/dev/null"))
+    return await process.waitForExit(timeout: .seconds(10)) == .code(0)
 }
 
 /// The offset of a node's wall clock in milliseconds, in a file of eight bytes that the node has mapped

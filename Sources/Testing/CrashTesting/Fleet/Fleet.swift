@@ -2,6 +2,9 @@ import Foundation
 import HoldfastNode
 import HoldfastProcesses
 
+/// The name of the node at a position in the fleet.
+func nodeName(_ position: Int) -> String { "node\(position + 1)" }
+
 /// The nodes of a run: real processes with their own folders and ports.
 actor Fleet {
     private var launches: [ChildNode.Launch]
@@ -46,12 +49,10 @@ actor Fleet {
         relay = hasRelay ? try Relay(targets: ports, ports: known, seed: settings.seed) : nil
         self.disks = disks
         self.network = network
-        // Entity checkpoints come often, so that faults meet them.
+        // Frequent checkpoints, so that faults interrupt some.
         let settingsFile = "\(settings.folder)/settings.json"
         guard FileManager.default.createFile(atPath: settingsFile, contents: Data("{\"checkpoint-entries\": 400}".utf8))
-        else {
-            throw ChildError("\(settingsFile) cannot be written")
-        }
+        else { throw ChildError("\(settingsFile) cannot be written") }
         let addresses = known.enumerated().map { position, port in
             "\(network?.address(position) ?? "127.0.0.1"):\(port)"
         }
@@ -62,10 +63,10 @@ actor Fleet {
         let httpPorts = settings.httpCallers > 0 && network == nil ? try FreePorts.pick(settings.nodes) : []
         self.httpPorts = httpPorts
         launches = ports.enumerated().map { position, port in
-            let name = "node\(position + 1)"
-            let place = disks.isEmpty ? settings.folder : disks[position].folder
+            let name = nodeName(position)
+            let parent = disks.isEmpty ? settings.folder : disks[position].folder
             var launch = ChildNode.Launch(
-                executable: settings.earlierProgram ?? settings.executable, data: "\(place)/\(name)", port: port,
+                executable: settings.earlierProgram ?? settings.executable, data: "\(parent)/\(name)", port: port,
                 seeds: position == 0 ? [] : [addresses[0]], name: name, logFile: "\(settings.folder)/\(name).log")
             if !httpPorts.isEmpty { launch.httpPort = httpPorts[position] }
             if let network { (launch.host, launch.runner) = (network.address(position), network.runner(position)) }
@@ -107,31 +108,30 @@ actor Fleet {
         guard let node = nodes[position] else { return }
         guard node.process.exit == nil else { throw died(position, node) }
         node.kill()
-        guard await node.waitForExit() != nil else { throw ChildError("node\(position + 1) does not die") }
-        nodes[position] = nil
+        try await awaitKilled(position)
     }
 
     /// `kill -9` of all nodes at the same moment.
     func killAll() async throws {
         for case let node? in nodes { node.kill() }
-        for position in nodes.indices {
-            guard let node = nodes[position] else { continue }
-            guard await node.waitForExit() != nil else { throw ChildError("node\(position + 1) does not die") }
-            nodes[position] = nil
-        }
+        for position in nodes.indices { try await awaitKilled(position) }
+    }
+
+    private func awaitKilled(_ position: Int) async throws {
+        guard let node = nodes[position] else { return }
+        guard await node.waitForExit() != nil else { throw ChildError("node\(position + 1) does not die") }
+        nodes[position] = nil
     }
 
     func pause(_ position: Int) { nodes[position]?.pause() }
     func resume(_ position: Int) { nodes[position]?.resume() }
 
-    /// SIGTERM; returns how it ended, nil if that took longer than `limit`, and how long it took.
-    func terminate(_ position: Int, within limit: Duration = .seconds(5)) async throws -> (
-        exit: ExitStatus?, time: Duration
-    ) {
+    /// SIGTERM; returns how it ended, nil if that took more than 5 seconds, and how long it took.
+    func terminate(_ position: Int) async -> (exit: ExitStatus?, time: Duration) {
         guard let node = nodes[position] else { return (.code(0), .zero) }
         let start = ContinuousClock.now
         node.terminate()
-        let exit = await node.waitForExit(timeout: limit)
+        let exit = await node.waitForExit(timeout: .seconds(5))
         let time = (node.process.exitedAt ?? ContinuousClock.now) - start
         if exit == nil {
             node.kill()
@@ -179,11 +179,8 @@ actor Fleet {
 
     // MARK: Folders
 
-    /// Starts a process that must not come to serve, on a node's folder or with the node's address, and returns how it
-    /// ended; nil if it has not.
-    func startExpectingExit(_ position: Int, port: Int? = nil, within limit: Duration = .seconds(20)) async throws -> (
-        exit: ExitStatus?, log: String
-    ) {
+    /// Starts a process on a node's folder that must refuse to serve. Returns how it ended; nil if it had to be killed.
+    func startExpectingExit(_ position: Int, port: Int? = nil) async throws -> (exit: ExitStatus?, log: String) {
         var launch = launches[position]
         if let port {
             launch.port = port
@@ -192,7 +189,7 @@ actor Fleet {
             launch.logFile += ".second"
         }
         let node = try ChildNode.start(launch)
-        let exit = await node.waitForExit(timeout: limit)
+        let exit = await node.waitForExit(timeout: .seconds(20))
         if exit == nil {
             node.kill()
             _ = await node.waitForExit()
@@ -200,8 +197,8 @@ actor Fleet {
         return (exit, node.endOfLog(lines: 3))
     }
 
-    /// How a node that should run has ended, nil if it runs. One that has ended is no longer counted as running.
-    func takeExit(_ position: Int) -> ExitStatus? {
+    /// How a node has ended on its own; nil if it runs. Reports each exit once.
+    func reap(_ position: Int) -> ExitStatus? {
         guard let exit = nodes[position]?.process.exit else { return nil }
         nodes[position] = nil
         return exit
@@ -210,7 +207,7 @@ actor Fleet {
     func waitForExit(_ position: Int, within limit: Duration) async -> ExitStatus? {
         guard let node = nodes[position] else { return nil }
         _ = await node.waitForExit(timeout: limit)
-        return takeExit(position)
+        return reap(position)
     }
 
     func endOfLog(_ position: Int) -> String {

@@ -22,7 +22,7 @@ final class Relay: @unchecked Sendable {
 
     struct Rules: Sendable {
         /// Interrupted flows. Their data waits until they are healed, as with TCP.
-        var cut: Set<Flow> = []
+        var blocked: Set<Flow> = []
         /// The range of delays, in milliseconds, for each piece of data.
         var delay: ClosedRange<Int64>?
         /// Connections of these flows break after a few more bytes.
@@ -31,7 +31,7 @@ final class Relay: @unchecked Sendable {
     }
 
     /// The ports by which others know the nodes, in the nodes' order.
-    let ports: [Int]
+    private let ports: [Int]
     private let targets: [Int]
     private let listeners: [Int32]
     private let rules = Mutex(Rules())
@@ -49,10 +49,7 @@ final class Relay: @unchecked Sendable {
         self.listeners = listeners
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else { throw ChildError("pipe: \(errorText())") }
-        for end in ends {
-            _ = fcntl(end, F_SETFD, FD_CLOEXEC)
-            _ = fcntl(end, F_SETFL, O_NONBLOCK)
-        }
+        for end in ends { Sockets.configure(end) }
         wake = (ends[0], ends[1])
         generator = RandomGenerator(seed: seed)
         signal(SIGPIPE, SIG_IGN)
@@ -69,11 +66,7 @@ final class Relay: @unchecked Sendable {
 
     /// Removes all faults.
     func heal() {
-        change { rules in
-            rules.cut = []
-            rules.delay = nil
-            rules.breaking = []
-        }
+        change { $0 = Rules(isOver: $0.isOver) }
     }
 
     func end() { change { $0.isOver = true } }
@@ -134,7 +127,9 @@ private final class RelayLink {
         var pieces: [(bytes: [UInt8], release: Int64)] = []
         var waiting = 0
         var isEnded = false
-        var isCut = false
+        var isBlocked = false
+
+        var isReadable: Bool { !isBlocked && !isEnded && waiting < RelayLink.waitingMax }
     }
 
     /// The most bytes that may wait in one direction before the relay stops reading there.
@@ -169,8 +164,8 @@ private final class RelayLink {
     /// Applies changed rules.
     func apply(_ rules: Relay.Rules, _ generator: inout RandomGenerator) {
         guard case .some(let from) = from else { return }
-        there.isCut = rules.cut.contains(Relay.Flow(from: from, to: to))
-        back.isCut = rules.cut.contains(Relay.Flow(from: to, to: from))
+        there.isBlocked = rules.blocked.contains(Relay.Flow(from: from, to: to))
+        back.isBlocked = rules.blocked.contains(Relay.Flow(from: to, to: from))
         if rules.breaking.contains(Relay.Flow(from: from, to: to)) {
             breaksAfter = Int.random(in: 1...2_000, using: &generator)
         }
@@ -180,10 +175,8 @@ private final class RelayLink {
     func interests(_ now: Int64) -> [pollfd] {
         var files: [pollfd] = []
         for direction in [there, back] {
-            if !direction.isCut, !direction.isEnded, direction.waiting < Self.waitingMax {
-                files.append(pollfd(fd: direction.source, events: Int16(POLLIN), revents: 0))
-            }
-            if !direction.isCut, let piece = direction.pieces.first, piece.release <= now {
+            if direction.isReadable { files.append(pollfd(fd: direction.source, events: Int16(POLLIN), revents: 0)) }
+            if !direction.isBlocked, let piece = direction.pieces.first, piece.release <= now {
                 files.append(pollfd(fd: direction.sink, events: Int16(POLLOUT), revents: 0))
             }
         }
@@ -192,7 +185,7 @@ private final class RelayLink {
 
     /// When the next delayed piece may be passed on.
     func nextRelease(_ now: Int64) -> Int64? {
-        [there, back].filter { !$0.isCut }.compactMap { $0.pieces.first?.release }.filter { $0 > now }.min()
+        [there, back].filter { !$0.isBlocked }.compactMap { $0.pieces.first?.release }.filter { $0 > now }.min()
     }
 
     /// Reads and writes what can be read and written now.
@@ -205,14 +198,18 @@ private final class RelayLink {
         if (there.isEnded && there.pieces.isEmpty) || (back.isEnded && back.pieces.isEmpty) { close() }
     }
 
+    private static var wouldBlock: Bool {
+        errno == EAGAIN || errno == EINTR || errno == ENOTCONN || errno == EINPROGRESS
+    }
+
     /// The data that has arrived; nil if there is none.
     private static func read(
         _ direction: inout Direction, _ rules: Relay.Rules, _ now: Int64, _ generator: inout RandomGenerator
     ) -> [UInt8]? {
-        guard !direction.isCut, !direction.isEnded, direction.waiting < waitingMax else { return nil }
+        guard direction.isReadable else { return nil }
         var bytes = [UInt8](repeating: 0, count: pieceBytes)
         let count = Foundation.read(direction.source, &bytes, bytes.count)
-        if count < 0, errno == EAGAIN || errno == EINTR || errno == ENOTCONN || errno == EINPROGRESS { return nil }
+        if count < 0, wouldBlock { return nil }
         guard count > 0 else {
             direction.isEnded = true
             return nil
@@ -226,8 +223,8 @@ private final class RelayLink {
         return bytes
     }
 
-    /// A hello: frame header 8, magic 8, message 1, versions 4, role 1, cluster 16, node 4, file 16, start counter 8,
-    /// then the address as short text.
+    /// Parses the handshake, whose fields have these sizes: frame header 8, magic 8, message 1, versions 4, role 1,
+    /// cluster 16, node 4, file 16, start counter 8, then the address as short text.
     private func learnDialer(_ bytes: [UInt8], _ rules: Relay.Rules) {
         opening += bytes
         let start = 8 + 8 + 1 + 4 + 1 + 16 + 4 + 16 + 8
@@ -238,17 +235,17 @@ private final class RelayLink {
         let port = address.split(separator: ":").last.flatMap { Int($0) }
         from = .some(port.flatMap { ports.firstIndex(of: $0) })
         opening = []
-        there.isCut = rules.cut.contains(Relay.Flow(from: from!, to: to))
-        back.isCut = rules.cut.contains(Relay.Flow(from: to, to: from!))
+        there.isBlocked = rules.blocked.contains(Relay.Flow(from: from!, to: to))
+        back.isBlocked = rules.blocked.contains(Relay.Flow(from: to, to: from!))
     }
 
     /// False if the connection is over.
     private static func write(_ direction: inout Direction, _ now: Int64, _ breaksAfter: inout Int?) -> Bool {
-        while !direction.isCut, let piece = direction.pieces.first, piece.release <= now {
+        while !direction.isBlocked, let piece = direction.pieces.first, piece.release <= now {
             var bytes = piece.bytes
             if let left = breaksAfter, bytes.count > left { bytes.removeLast(bytes.count - left) }
             let count = Foundation.write(direction.sink, bytes, bytes.count)
-            if count < 0, errno == EAGAIN || errno == EINTR || errno == ENOTCONN || errno == EINPROGRESS { return true }
+            if count < 0, wouldBlock { return true }
             guard count >= 0 else { return false }
             direction.waiting -= count
             if let left = breaksAfter {

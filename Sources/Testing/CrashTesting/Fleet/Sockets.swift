@@ -1,7 +1,7 @@
 import Foundation
 import HoldfastProcesses
 
-/// Non-blocking TCP sockets on 127.0.0.1, for the relay.
+/// Non-blocking TCP sockets on 127.0.0.1, for the relay and HTTP callers.
 enum Sockets {
     private static func make() throws(ChildError) -> Int32 {
         #if canImport(Darwin)
@@ -10,30 +10,33 @@ enum Sockets {
             let file = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         #endif
         guard file >= 0 else { throw ChildError("socket: \(errorText())") }
-        _ = fcntl(file, F_SETFD, FD_CLOEXEC)
-        _ = fcntl(file, F_SETFL, fcntl(file, F_GETFL) | O_NONBLOCK)
+        configure(file)
         return file
     }
 
-    private static func address(_ port: Int) -> sockaddr_in {
+    /// Makes a socket or pipe non-blocking, and keeps it from child processes.
+    static func configure(_ file: Int32) {
+        _ = fcntl(file, F_SETFD, FD_CLOEXEC)
+        _ = fcntl(file, F_SETFL, fcntl(file, F_GETFL) | O_NONBLOCK)
+    }
+
+    private static func withAddress(_ port: Int, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Int32 {
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = in_port_t(port).bigEndian
         address.sin_addr.s_addr = in_addr_t(0x7f00_0001).bigEndian
-        return address
+        return withUnsafePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                body($0, socklen_t(MemoryLayout<sockaddr_in>.size))
+            }
+        }
     }
 
     static func listen(_ port: Int) throws(ChildError) -> Int32 {
         let file = try make()
         var one: Int32 = 1
         setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
-        var address = address(port)
-        let result = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(file, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
-        guard result == 0, Foundation.listen(file, 64) == 0 else {
+        guard withAddress(port, { bind(file, $0, $1) }) == 0, Foundation.listen(file, 64) == 0 else {
             let reason = errorText()
             close(file)
             throw ChildError("port \(port) cannot be listened on: \(reason)")
@@ -45,8 +48,7 @@ enum Sockets {
     static func accept(_ listener: Int32) -> Int32? {
         let file = Foundation.accept(listener, nil, nil)
         guard file >= 0 else { return nil }
-        _ = fcntl(file, F_SETFD, FD_CLOEXEC)
-        _ = fcntl(file, F_SETFL, fcntl(file, F_GETFL) | O_NONBLOCK)
+        configure(file)
         noDelay(file)
         return file
     }
@@ -55,13 +57,7 @@ enum Sockets {
     static func connect(_ port: Int) -> Int32? {
         guard let file = try? make() else { return nil }
         noDelay(file)
-        var address = address(port)
-        let result = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                Foundation.connect(file, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
-        guard result == 0 || errno == EINPROGRESS else {
+        guard withAddress(port, { Foundation.connect(file, $0, $1) }) == 0 || errno == EINPROGRESS else {
             close(file)
             return nil
         }
