@@ -37,8 +37,8 @@ public struct CounterCheck: Sendable {
         return entities.keys.sorted().map { judge(entities[$0]!) }
     }
 
-    /// An answered operation at its place.
-    private struct Placed {
+    /// An answered operation, with the counter's value before and after it.
+    private struct Step {
         var start: Int64
         var end: Int64
         var operation: Operation
@@ -47,8 +47,8 @@ public struct CounterCheck: Sendable {
     // MARK: Order
 
     /// The answered operations in the only order that their answers allow; reads of one value by their beginnings.
-    private func order(_ operations: [Operation]) throws(Violation) -> [Placed] {
-        var line: [Placed] = []
+    private func order(_ operations: [Operation]) throws(Violation) -> [Step] {
+        var line: [Step] = []
         for operation in operations {
             guard case .ok(let value) = operation.outcome else { continue }
             var start = value
@@ -58,7 +58,7 @@ public struct CounterCheck: Sendable {
                 start = before
             }
             guard start >= 0 else { throw impossible(operation) }
-            line.append(Placed(start: start, end: value, operation: operation))
+            line.append(Step(start: start, end: value, operation: operation))
         }
         line.sort { left, right in
             // An increment by zero changes nothing, so it is treated like a read.
@@ -89,10 +89,10 @@ public struct CounterCheck: Sendable {
     // MARK: The clock
 
     /// Every operation must have begun before each later one in the order had ended.
-    private func checkClock(_ line: [Placed]) throws(Violation) {
+    private func checkClock(_ line: [Step]) throws(Violation) {
         guard var latest = line.first?.operation else { return }
-        for placed in line.dropFirst() {
-            let operation = placed.operation
+        for step in line.dropFirst() {
+            let operation = step.operation
             if operation.responded < latest.invoked {
                 throw Violation(
                     entity: operation.entity, kind: .order,
@@ -116,18 +116,18 @@ public struct CounterCheck: Sendable {
         var after: Operation
     }
 
-    private func gaps(of line: [Placed]) -> [Gap] {
+    private func gaps(of line: [Step]) -> [Gap] {
         var gaps: [Gap] = []
         var deadline = Instant.distantFuture
         for position in line.indices.reversed() {
-            let placed = line[position]
-            deadline = min(deadline, placed.operation.responded)
+            let step = line[position]
+            deadline = min(deadline, step.operation.responded)
             let from = position == 0 ? 0 : line[position - 1].end
-            guard placed.start > from else { continue }
+            guard step.start > from else { continue }
             gaps.append(
                 Gap(
-                    length: UInt64(bitPattern: placed.start &- from), deadline: deadline,
-                    before: position == 0 ? nil : line[position - 1].operation, after: placed.operation))
+                    length: UInt64(bitPattern: step.start &- from), deadline: deadline,
+                    before: position == 0 ? nil : line[position - 1].operation, after: step.operation))
         }
         return gaps.reversed()
     }
@@ -186,7 +186,7 @@ private struct GapSearch {
     private enum Choice {
         case entered(gap: Int)
         /// The number used of one amount, and the `rest` of the gap for smaller ones.
-        case took(Int, amount: Int, rest: UInt64)
+        case used(Int, amount: Int, rest: UInt64)
     }
 
     let gaps: [CounterCheck.Gap]
@@ -226,12 +226,12 @@ private struct GapSearch {
                     continue
                 }
             }
-            guard let next = turnBack(&gap) else { return .impossible(gaps[furthest]) }
+            guard let next = backtrack(&gap) else { return .impossible(gaps[furthest]) }
             (amount, rest) = next
         }
     }
 
-    /// Takes as many as fit of each amount from `amount` on.
+    /// Uses as many as fit of each amount from `amount` on.
     private mutating func descend(gap: Int, from amount: Int, rest: inout UInt64) {
         var amount = amount
         while rest > 0, amount < amounts.count, stepsLeft > 0 {
@@ -244,23 +244,23 @@ private struct GapSearch {
                 used[amount] += 1
                 count += 1
             }
-            if count > 0 { path.append(.took(count, amount: amount, rest: rest)) }
+            if count > 0 { path.append(.used(count, amount: amount, rest: rest)) }
             amount += 1
         }
     }
 
-    /// Undoes choices up to one that can be made smaller: the amount to go on with and what is then left of its gap.
-    private mutating func turnBack(_ gap: inout Int) -> (amount: Int, rest: UInt64)? {
+    /// Undoes choices up to one that can be made smaller. Returns the next amount, and the rest of its gap.
+    private mutating func backtrack(_ gap: inout Int) -> (amount: Int, rest: UInt64)? {
         while let choice = path.popLast() {
             switch choice {
             case .entered(let left):
                 failed.insert(Position(gap: left, used: used))
                 gap = left - 1
-            case .took(let count, let amount, let rest):
+            case .used(let count, let amount, let rest):
                 used[amount] -= 1
                 let more = rest + amounts[amount]
                 // Using none is also a choice. It stays on the path only while a smaller number remains to try.
-                if count > 1 { path.append(.took(count - 1, amount: amount, rest: more)) }
+                if count > 1 { path.append(.used(count - 1, amount: amount, rest: more)) }
                 return (amount + 1, more)
             }
         }

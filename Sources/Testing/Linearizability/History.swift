@@ -15,7 +15,7 @@ public struct Operation: Hashable, Sendable {
     public enum Outcome: Hashable, Sendable {
         /// Answered with this value.
         case ok(Int64)
-        /// The system said that nothing happened and nothing will.
+        /// The system reported that it had no effect, and never will.
         case notCommitted
         /// It may have happened at any time after its start, may yet happen, or may never.
         case unknown
@@ -28,7 +28,7 @@ public struct Operation: Hashable, Sendable {
     /// Just after the answer came; `distantFuture` for an unknown outcome.
     public var responded: Instant
     public var outcome: Outcome
-    /// Which of the concurrent callers it was. For people: the check does not use it.
+    /// Only for messages.
     public var caller: Int
     /// The request id, as the journal shows it. For people and for the comparison with the journals.
     public var request: String?
@@ -75,7 +75,7 @@ extension Operation: CustomStringConvertible {
 /// Why a history is not linearizable.
 public struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
     public enum Kind: String, Hashable, Sendable {
-        /// Two answers have the same place in the order: an update was lost or repeated.
+        /// Two answers have the same position in the order: an update was lost or repeated.
         case lostUpdate = "lost update"
         /// No operation explains a change of the value: something was applied twice, or although it was reported as not
         /// committed.
@@ -127,7 +127,7 @@ public enum HistoryFormat {
         return bytes
     }
 
-    /// - Throws: for the first line that is no operation, with its number.
+    /// - Throws: for the first line that is not an operation, with its number.
     public static func decode(_ bytes: [UInt8]) throws(HistoryError) -> [Operation] {
         var operations: [Operation] = []
         for (offset, line) in bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated()
@@ -160,7 +160,7 @@ public enum HistoryFormat {
     }
 }
 
-/// A text that is no history.
+/// A line that cannot be read.
 public struct HistoryError: Error, Hashable, Sendable, CustomStringConvertible {
     public var description: String
     init(_ description: String) { self.description = description }

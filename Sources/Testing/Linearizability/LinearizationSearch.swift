@@ -1,6 +1,6 @@
 internal import HoldfastPrimitives
 
-/// Looks for an order of one counter's operations that explains every answer and keeps to the clock.
+/// Looks for an order of one counter's operations that explains every answer and respects real time.
 ///
 /// Exponential at worst, so bounded: for small histories, and to check faster methods against.
 /// - SeeAlso: Wing and Gong, Testing and Verifying Concurrent Objects, 1993; Lowe, Testing for Linearizability, 2017
@@ -31,7 +31,7 @@ public struct LinearizationSearch: Sendable {
     }
 
     public func judge(_ operations: [Operation]) -> CheckResult {
-        // Operations that did not happen have no place in the order, and reads without an answer show nothing.
+        // Operations that did not happen, and reads without an answer, constrain nothing.
         let candidates = operations.filter { operation in
             switch operation.outcome {
             case .ok: true
@@ -40,14 +40,9 @@ public struct LinearizationSearch: Sendable {
             }
         }.sorted { $0.invoked < $1.invoked }
         let answered = candidates.count { $0.outcome != .unknown }
-        var stack = [
-            (
-                Configuration(
-                    done: Array(repeating: 0, count: candidates.count / 64 + 1), state: 0),
-                answered
-            )
-        ]
-        var seen: Set<Configuration> = [stack[0].0]
+        let start = Configuration(done: Array(repeating: 0, count: candidates.count / 64 + 1), state: 0)
+        var stack = [(start, answered)]
+        var seen: Set<Configuration> = [start]
         var steps = 0
         while let (configuration, left) = stack.popLast() {
             if left == 0 { return .linearizable }
@@ -57,15 +52,12 @@ public struct LinearizationSearch: Sendable {
                     return .undecided(entity: entity(operations), reason: "no order was found within \(stepsMax) steps")
                 }
                 var next = configuration
-                let answer = next.execute(candidates[position].action)
-                let isAnswered = candidates[position].outcome != .unknown
-                if isAnswered {
-                    guard let answer, candidates[position].outcome == .ok(answer) else { continue }
-                } else if answer == nil {
-                    continue
-                }
+                let outcome = candidates[position].outcome
+                guard let answer = next.execute(candidates[position].action),
+                    outcome == .unknown || outcome == .ok(answer)
+                else { continue }
                 next.add(position)
-                if seen.insert(next).inserted { stack.append((next, isAnswered ? left - 1 : left)) }
+                if seen.insert(next).inserted { stack.append((next, outcome == .unknown ? left : left - 1)) }
             }
         }
         return .violated(
