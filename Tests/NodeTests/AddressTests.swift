@@ -25,10 +25,10 @@ struct AddressTests {
     func `a node on every address of its machine tells others one that they can use`(_ listen: String) async throws {
         let node = try await Node.start(configuration("a", listen: listen), kinds: [Counter.self])
         try await node.waitUntilReady()
-        let told = try #require(try await node.clusterMap().members.first).address.description
-        #expect(told == node.advertisedAddress)
-        #expect(try !NetworkAddress(parsing: told).isWildcard, "\(told)")
-        let cluster = try await Cluster.connect(to: [told])
+        let advertised = try #require(try await node.clusterMap().members.first).address.description
+        #expect(advertised == node.advertisedAddress)
+        #expect(try !NetworkAddress(parsing: advertised).isWildcard, "\(advertised)")
+        let cluster = try await Cluster.connect(to: [advertised])
         #expect(try await cluster.clusterMap().members.count == 1)
         await cluster.close()
         await node.stop()

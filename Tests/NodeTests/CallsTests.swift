@@ -13,7 +13,7 @@ import Testing
     private final class Carrier: CallCarrier {
         func group(of request: Request) -> GroupID? { nil }
         func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool { true }
-        func noteTrouble(_ correlation: UInt64) {}
+        func attemptFailed(_ correlation: UInt64) {}
     }
 
     @Test func `a caller that asks again at once takes nobody else's answer`() async throws {

@@ -96,10 +96,10 @@ private final class MadeUpLogs: ClusterAccess {
         }
         asked.withLock { $0 += 1 }
         let log = logs[Int(question.shard)]
-        var place = LogCursor(index: .zero, term: .zero)
-        if case .after(let start) = selection.start { place = start }
-        var walk = FeedWalk(selection, from: place)
-        for entry in log[Int(place.index.rawValue)...] where !walk.isFull {
+        var cursor = LogCursor(index: .zero, term: .zero)
+        if case .after(let start) = selection.start { cursor = start }
+        var walk = FeedWalk(selection, from: cursor)
+        for entry in log[Int(cursor.index.rawValue)...] where !walk.isFull {
             walk.take(entry)
         }
         return .document(walk.encodedPage(through: LogIndex(UInt64(log.count))))

@@ -75,9 +75,9 @@ import Testing
 @Suite struct SharedConsumerTests {
     /// A reader that returns what its share allows.
     private struct Reader {
-        var part: SharedPart
+        var part: ReaderShare
         /// The position after the last event that it returned.
-        var place: FeedPosition?
+        var cursor: FeedPosition?
         /// It does nothing before this time.
         var hangsUntil = 0
         var isDead = false
@@ -98,15 +98,15 @@ import Testing
         var (time, joined) = (0, 0)
 
         /// - Returns: nil if the answer is lost.
-        func decide(_ command: ConsumerRecord.Share, losing: Bool) throws -> ConsumerRecord.Portion? {
+        func decide(_ command: ConsumerRecord.Share, losing: Bool) throws -> ConsumerRecord.Assignment? {
             var context = Context(id: "mailer")
             context.now = Moment(milliseconds: Int64(time))
             let decision = try command.decide(record, in: context)
             for event in decision.events { record.apply(event) }
             if let text = record.position {
-                for (shard, place) in try FeedPosition(text).places.enumerated() {
+                for (shard, cursor) in try FeedPosition(text).places.enumerated() {
                     while given[shard].contains(whole[shard] + 1) { whole[shard] += 1 }
-                    let through = place?.index.rawValue ?? 0
+                    let through = cursor?.index.rawValue ?? 0
                     if through > whole[shard] {
                         Issue.record(
                             "shard \(shard) is acknowledged through \(through), and was read through \(whole[shard])")
@@ -125,7 +125,7 @@ import Testing
                 joined += 1
                 readers.append(
                     Reader(
-                        part: SharedPart(
+                        part: ReaderShare(
                             feed: "account", reader: "r", member: "m\(joined)", origin: origin, start: nil,
                             every: .seconds(5), now: start))
                 )
@@ -139,31 +139,31 @@ import Testing
                 let isLost = !isCalm && Int.random(in: 0..<8, using: &random) == 0
                 if readers[index].part.next <= now {
                     let (question, command) = readers[index].part.ask(at: now)
-                    guard let portion = try decide(command, losing: isLost) else { continue }
-                    if let place = try readers[index].part.take(
-                        portion, for: question, behind: readers[index].place, at: now)
+                    guard let assignment = try decide(command, losing: isLost) else { continue }
+                    if let cursor = try readers[index].part.adopt(
+                        assignment, for: question, behind: readers[index].cursor, at: now)
                     {
-                        readers[index].place = place
+                        readers[index].cursor = cursor
                     }
                     continue
                 }
                 guard let shard = readers[index].part.shards.randomElement(using: &random),
-                    var place = readers[index].place
+                    var cursor = readers[index].cursor
                 else { continue }
                 for other in readers.indices
                 where other != index && !readers[other].isDead && readers[other].part.next > now {
                     if readers[other].part.shards.contains(shard) { Issue.record("shard \(shard) has two readers") }
                 }
-                let next = (place.places[shard]?.index.rawValue ?? 0) + 1
+                let next = (cursor.places[shard]?.index.rawValue ?? 0) + 1
                 if next <= Self.events {
                     given[shard].insert(next)
-                    place.places[shard] = LogCursor(index: LogIndex(next), term: Term(1))
-                    readers[index].place = place
+                    cursor.places[shard] = LogCursor(index: LogIndex(next), term: Term(1))
+                    readers[index].cursor = cursor
                 }
                 if Int.random(in: 0..<5, using: &random) == 0 {
-                    let (question, command) = readers[index].part.ask(at: now, acknowledging: place)
-                    if let portion = try decide(command, losing: isLost) {
-                        _ = readers[index].part.hear(portion, for: question, at: now)
+                    let (question, command) = readers[index].part.ask(at: now, acknowledging: cursor)
+                    if let assignment = try decide(command, losing: isLost) {
+                        _ = readers[index].part.noteRenewal(assignment, for: question, at: now)
                     }
                 }
             }
@@ -185,27 +185,27 @@ import Testing
     {
         let start = ContinuousClock.now
         var record = ConsumerRecord()
-        func part(_ member: String) -> SharedPart {
-            SharedPart(
+        func part(_ member: String) -> ReaderShare {
+            ReaderShare(
                 feed: "account", reader: member, member: member, origin: FeedPosition(history: 7, shards: 4),
                 start: nil, every: .seconds(5), now: start)
         }
-        func decide(_ command: ConsumerRecord.Share, at second: Int) throws -> ConsumerRecord.Portion {
+        func decide(_ command: ConsumerRecord.Share, at second: Int) throws -> ConsumerRecord.Assignment {
             var context = Context(id: "mailer")
             context.now = Moment(milliseconds: Int64(second) * 1_000)
             let decision = try command.decide(record, in: context)
             for event in decision.events { record.apply(event) }
             return decision.reply
         }
-        func readOn(_ part: inout SharedPart, at second: Int) throws {
+        func readOn(_ part: inout ReaderShare, at second: Int) throws {
             let now = start + .seconds(second)
             let (question, command) = part.ask(at: now)
-            _ = try part.take(try decide(command, at: second), for: question, behind: nil, at: now)
+            _ = try part.adopt(try decide(command, at: second), for: question, behind: nil, at: now)
         }
-        func isInTime(_ part: inout SharedPart, at second: Int) throws -> Bool {
+        func isInTime(_ part: inout ReaderShare, at second: Int) throws -> Bool {
             let now = start + .seconds(second)
             let (question, command) = part.ask(at: now)
-            return part.hear(try decide(command, at: second), for: question, at: now)
+            return part.noteRenewal(try decide(command, at: second), for: question, at: now)
         }
         var (one, two) = (part("one"), part("two"))
         try readOn(&one, at: 0)
@@ -235,15 +235,15 @@ import Testing
                 position: nil, start: nil)
         }
         let alone = try take(ConsumerRecord.Open(feed: "account", reader: "one", start: nil))
-        let portion = try take(share(nil))
-        #expect(portion.shards == [0, 1, 2, 3])
+        let assignment = try take(share(nil))
+        #expect(assignment.shards == [0, 1, 2, 3])
         let late = ConsumerRecord.Acknowledge(lease: alone.number, position: "\(FeedPosition(history: 7, shards: 4))")
         #expect(throws: ConsumerRefusal.taken(by: "many")) { _ = try take(late) }
         _ = try take(ConsumerRecord.Open(feed: "account", reader: "one", start: nil))
-        #expect(throws: ConsumerRefusal.taken(by: "one")) { _ = try take(share(portion.lease)) }
+        #expect(throws: ConsumerRefusal.taken(by: "one")) { _ = try take(share(assignment.lease)) }
         #expect(throws: ConsumerRefusal.otherHistory) { _ = try take(share(nil, shards: .max)) }
         _ = try take(ConsumerRecord.Delete())
-        #expect(throws: ConsumerRefusal.missing) { _ = try take(share(portion.lease)) }
+        #expect(throws: ConsumerRefusal.missing) { _ = try take(share(assignment.lease)) }
     }
 }
 

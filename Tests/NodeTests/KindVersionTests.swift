@@ -178,8 +178,8 @@ struct KindVersionTests {
         three = try await start("three", Basket<First>.self, seeds: [one.address])
         try await three.waitUntilReady()
         try await one.waitUntilSettled()
-        let remade = try await one.remake(nil, of: "basket")
-        #expect(remade.entities == 2 && remade.nodes.count == 3 && remade.pending.isEmpty, "\(remade)")
+        let rebuilt = try await one.remake(nil, of: "basket")
+        #expect(rebuilt.entities == 2 && rebuilt.nodes.count == 3 && rebuilt.pending.isEmpty, "\(rebuilt)")
         // Another entry ends the quarantine.
         var reply: UInt32?
         while reply == nil, ContinuousClock.now < end {

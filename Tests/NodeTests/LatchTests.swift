@@ -3,7 +3,7 @@ import Testing
 @testable import HoldfastNode
 
 @Suite struct LatchTests {
-    @Test func `who waits hears the first word, before and after it`() async throws {
+    @Test func `early and late waiters get the first result`() async throws {
         let latch = Latch()
         async let early: Void = latch.wait()
         latch.open()

@@ -44,11 +44,11 @@ import Testing
     @Test func `a thread that waits outside of an entity's code is never ended`() throws {
         let folder = try folder()
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let (mark, _) = try #require(ExecutionFile.take(from: folder))
-        mark.begin(.query, kind: "fragile", entity: Array("cup".utf8), name: "search", payload: [], request: nil)
-        mark.end(wasExecuted: true)
+        let (recorder, _) = try #require(ExecutionFile.load(from: folder))
+        recorder.begin(.query, kind: "fragile", entity: Array("cup".utf8), name: "search", payload: [], request: nil)
+        recorder.end(wasExecuted: true)
         let watchdog = watchdog()
-        watchdog.start(mark)
+        watchdog.start(recorder)
         #expect(waitUntil { watchdog.isStill })
         // Longer than the limits for application code, but this process is still running.
         let begun = ContinuousClock().now

@@ -26,7 +26,7 @@ import Testing
     private static let now = Date(timeIntervalSince1970: 784_111_770)
 
     private func end(_ status: Int, _ retryAfter: String? = nil) -> (any Error)? {
-        do { try Webhook.judge(status, retryAfter: retryAfter, at: Self.now) } catch { return error }
+        do { try Webhook.check(status, retryAfter: retryAfter, at: Self.now) } catch { return error }
         return nil
     }
 

@@ -38,7 +38,7 @@ public struct Webhook: Sendable {
     /// Posts `body` as JSON in the form that events have: a `Date` is ISO 8601, a `Decimal` is text.
     /// - Throws: ``WebhookRefusal``, `EffectFailure`, or what the connection fails with.
     public func post(_ body: some Encodable & Sendable, for run: EffectCall) async throws {
-        // To be repeated: the next start of the program may have the right secret.
+        // Retried, as the next start of the program may have the right secret.
         guard !isKeyMalformed else { throw MalformedSecret() }
         let payload = try Self.payload(of: body)
         var request = HTTPClientRequest(url: url)
@@ -53,7 +53,7 @@ public struct Webhook: Sendable {
         }
         request.body = .bytes(ByteBuffer(bytes: payload))
         let response = try await Self.client.execute(request, timeout: .seconds(15))
-        try Self.judge(
+        try Self.check(
             Int(response.status.code), retryAfter: response.headers.first(name: "retry-after"), at: Date())
     }
 
@@ -69,7 +69,7 @@ public struct Webhook: Sendable {
         return "v1," + Data(code).base64EncodedString()
     }
 
-    static func judge(_ status: Int, retryAfter: String?, at now: Date) throws {
+    static func check(_ status: Int, retryAfter: String?, at now: Date) throws {
         switch status {
         case 200..<300: return
         case 410: throw EffectFailure.givenUp("the receiver answered 410 Gone")

@@ -10,7 +10,7 @@ package protocol CallCarrier: AnyObject {
     /// - Parameter shard: the result of `group(of:)` when the call began.
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool
     /// An attempt was not answered in time, or by a node that could not serve it.
-    func noteTrouble(_ correlation: UInt64)
+    func attemptFailed(_ correlation: UInt64)
 }
 
 /// Runs a `CallTable`: sends its attempts, calls its timer, and completes calls. Confined to its event loop.
@@ -89,7 +89,7 @@ package final class Calls {
                 table.resume(call, now: clock.now)
                 perform()
             }
-        case .trouble(let correlation): carrier?.noteTrouble(correlation)
+        case .trouble(let correlation): carrier?.attemptFailed(correlation)
         }
     }
 

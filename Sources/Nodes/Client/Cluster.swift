@@ -37,12 +37,12 @@ public final class Cluster: ClusterAccess {
     /// Connects to a cluster through any of its nodes.
     ///
     /// - Parameters:
-    ///   - addresses: `host:port` of one or more nodes, each by itself or several with commas between, as `--connect`
-    ///     takes them; one that answers is enough.
+    ///   - addresses: `host:port` of one or more nodes; one that answers is enough. An element may be a
+    ///     comma-separated list, as for `--connect`.
     ///   - timeout: how long to try.
-    ///   - tls: needed where the nodes serve with TLS.
-    /// - Throws: `.malformed` for an address that is none, and for certificates that cannot be used; `.unavailable` if
-    ///   no node answers, with the reason.
+    ///   - tls: required if the nodes use TLS.
+    /// - Throws: `.malformed` for an invalid address or unusable certificates; `.unavailable` if no node answers,
+    ///   with the reason.
     public static func connect(
         to addresses: [String], timeout: Duration = .seconds(10), tls: TLSFiles? = nil,
         logger: Logger = Logger(label: "holdfast.client")
@@ -69,36 +69,30 @@ public final class Cluster: ClusterAccess {
         to seeds: [NetworkAddress], timeout: Duration, _ network: TransportSettings, logger: Logger
     ) async throws(Failure) -> Cluster {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let targets = seeds
         let mapped = loop.makePromise(of: Void.self)
         let start = loop.submit {
-            let core = ClusterLoop(loop: loop, seeds: targets, settings: network, logger: logger)
-            core.whenMapped { _ in mapped.succeed() }
-            core.start()
-            let bound = NIOLoopBound(core, eventLoop: loop)
+            let core = ClusterLoop(loop: loop, seeds: seeds, settings: network, logger: logger)
+            core.start { mapped.succeed() }
             loop.assumeIsolated().scheduleTask(in: .nanoseconds(timeout.span.nanoseconds)) {
-                mapped.fail(Failure(.unavailable, Self.explain(targets, core.trouble)))
+                mapped.fail(Failure(.unavailable, Self.explain(seeds, core.lastError)))
             }
-            return bound
+            return NIOLoopBound(core, eventLoop: loop)
         }
+        var cluster: Cluster?
         do {
-            let core = try await start.get()
-            let cluster = Cluster(loop: loop, core: core)
-            do { try await mapped.futureResult.get() } catch {
-                await cluster.close()
-                throw error
-            }
-            return cluster
-        } catch let failure as Failure {
-            throw failure
+            let started = Cluster(loop: loop, core: try await start.get())
+            cluster = started
+            try await mapped.futureResult.get()
+            return started
         } catch {
-            throw Failure(.unavailable, "\(error)")
+            await cluster?.close()
+            throw error as? Failure ?? Failure(.unavailable, "\(error)")
         }
     }
 
-    private static func explain(_ seeds: [NetworkAddress], _ trouble: String?) -> String {
+    private static func explain(_ seeds: [NetworkAddress], _ error: String?) -> String {
         let list = seeds.map(\.description).joined(separator: ", ")
-        return "no node of a cluster answers at \(list)" + (trouble.map { " (\($0))" } ?? "")
+        return "no node of a cluster answers at \(list)" + (error.map { " (\($0))" } ?? "")
             + ". Start one, or name another address."
     }
 

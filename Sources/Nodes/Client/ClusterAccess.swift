@@ -113,10 +113,8 @@ extension ClusterAccess {
             guard let shard = ShardID(line.shard) else { continue }
             let question = ShardQuestion(
                 kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
-            guard let code: ShardCode = try? await perform(.shard(question), timeout: timeout).decoded(),
-                let held = code.heldTimers
-            else { continue }
-            sum = sum + held
+            let code: ShardCode? = try? await perform(.shard(question), timeout: timeout).decoded()
+            if let suspended = code?.heldTimers { sum = sum + suspended }
         }
         return sum
     }
@@ -185,13 +183,17 @@ extension ClusterAccess {
     }
 }
 
+extension Failure {
+    package static let unexpectedAnswer = Failure(.unreadableReply, "the node answered something else")
+}
+
 extension Response {
     /// The document that was asked for.
     package func body() throws(Failure) -> [UInt8] {
         switch self {
         case .document(let body): return body
         case .failed(let failure): throw failure.failure
-        case .committed, .answered, .refused: throw Failure(.unreadableReply, "the node answered something else")
+        case .committed, .answered, .refused: throw .unexpectedAnswer
         }
     }
 

@@ -24,7 +24,7 @@ final class ClusterLoop: CallCarrier {
         /// Frames have been queued since the last flush.
         var hasQueued = false
         /// Attempts on it went unanswered, so other nodes are preferred.
-        var isDoubtful = false
+        var isSuspect = false
         var backoff: Backoff
 
         init(address: NetworkAddress, backoff: Backoff) {
@@ -46,12 +46,12 @@ final class ClusterLoop: CallCarrier {
     @exclusivity(unchecked) private var ownerLinks: [NodeLink?] = []
     /// The unanswered attempt of each call, by the call's slot.
     @exclusivity(unchecked) private var attempts: [(correlation: UInt64, link: NodeLink)?] = []
-    private(set) var map: ClusterMap?
+    private var map: ClusterMap?
     private var kinds: [String: KindRecord] = [:] { didSet { lastKind = nil } }
     /// Saves hashing the kind's name, as requests in a row mostly have the same one.
     @exclusivity(unchecked) private var lastKind: KindRecord?
     private var addresses: [NodeID: String] = [:]
-    /// The nodes that recoveries have given up. If they run again, what they answer is lost.
+    /// The nodes that recoveries have given up. If they run again, writes that they accept are lost.
     private var lineage: [NodeID] = []
     private var isFlushScheduled = false
     private var lastRefresh: Instant?
@@ -66,8 +66,10 @@ final class ClusterLoop: CallCarrier {
     /// their next requests together, and client and node would work in turns.
     private static let frameBytes = 4 << 10
     /// The last connection error, for the message if no node can be reached.
-    private var lastTrouble: String?
-    private var nextSeed = 0
+    private(set) var lastError: String?
+    /// Spreads requests without a known owner over the open connections.
+    private var rotation = 0
+    private var onFirstMap: (() -> Void)?
 
     init(loop: any EventLoop, seeds: [NetworkAddress], settings: TransportSettings, logger: Logger) {
         self.loop = loop
@@ -78,8 +80,9 @@ final class ClusterLoop: CallCarrier {
         calls.carrier = self
     }
 
-    func start() {
-        for seed in seeds { dial(link(for: seed.description)!) }
+    func start(onFirstMap: @escaping () -> Void) {
+        self.onFirstMap = onFirstMap
+        for seed in seeds { dial(seed.description) }
         let bound = NIOLoopBound(self, eventLoop: loop)
         refresher = loop.scheduleRepeatedTask(initialDelay: Self.refreshInterval, delay: Self.refreshInterval) { _ in
             if bound.value.map != nil { bound.value.refresh() }
@@ -95,7 +98,7 @@ final class ClusterLoop: CallCarrier {
         attempts = []
     }
 
-    // MARK: Lines
+    // MARK: Connections
 
     private func link(for address: String) -> NodeLink? {
         if let link = links[address] { return link }
@@ -104,6 +107,8 @@ final class ClusterLoop: CallCarrier {
         links[address] = link
         return link
     }
+
+    private func dial(_ address: String) { if let link = link(for: address) { dial(link) } }
 
     private func dial(_ link: NodeLink) {
         guard link.connection == nil, !isClosed else { return }
@@ -117,7 +122,7 @@ final class ClusterLoop: CallCarrier {
             link.isOpen = true
             link.node = welcome.identity.node
             link.version = welcome.version
-            link.isDoubtful = false
+            link.isSuspect = false
             link.backoff.reset()
             if map == nil { refresh() }
             flushSoon()
@@ -129,7 +134,7 @@ final class ClusterLoop: CallCarrier {
     }
 
     private func closed(_ link: NodeLink, _ error: TransportError) {
-        if case .closed = error.code {} else { lastTrouble = error.message }
+        if case .closed = error.code {} else { lastError = error.message }
         link.connection = nil
         link.isOpen = false
         link.frame.removeAll()
@@ -149,7 +154,7 @@ final class ClusterLoop: CallCarrier {
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
         guard let link = choose(request, shard), let request = request.spoken(in: link.version) else { return false }
         // The frame and another request of the largest size would exceed the limit.
-        if link.frame.count + request.bytesMax > settings.clientFrameBytesMax { close(frameOf: link) }
+        if link.frame.count + request.bytesMax > settings.clientFrameBytesMax { enqueue(frameOf: link) }
         link.frame.write(correlation)
         link.frame.write(request)
         let slot = CallTable.slot(of: correlation)
@@ -173,24 +178,18 @@ final class ClusterLoop: CallCarrier {
             return nil
         }
         if let link = ownerLink(of: shard ?? group(of: request)) {
-            if link.isOpen, !link.isDoubtful { return link }
+            if link.isOpen, !link.isSuspect { return link }
             dial(link)
         }
         let open = links.keys.sorted().compactMap { links[$0] }.filter(\.isOpen)
         guard !open.isEmpty else {
-            dialEveryone()
+            // Any node that answers will know the others.
+            for address in Set(addresses.values).sorted() { dial(address) }
             return nil
         }
-        nextSeed &+= 1
-        let trusted = open.filter { !$0.isDoubtful }
-        return trusted.isEmpty ? open[nextSeed % open.count] : trusted[nextSeed % trusted.count]
-    }
-
-    /// Any node that answers will know the others.
-    private func dialEveryone() {
-        for address in Set(addresses.values).sorted() {
-            if let link = link(for: address) { dial(link) }
-        }
+        rotation &+= 1
+        let trusted = open.filter { !$0.isSuspect }
+        return trusted.isEmpty ? open[rotation % open.count] : trusted[rotation % trusted.count]
     }
 
     func group(of request: Request) -> GroupID? {
@@ -227,13 +226,13 @@ final class ClusterLoop: CallCarrier {
     }
 
     private func send(frameOf link: NodeLink) {
-        close(frameOf: link)
+        enqueue(frameOf: link)
         guard link.hasQueued else { return }
         link.hasQueued = false
         link.connection?.flush()
     }
 
-    private func close(frameOf link: NodeLink) {
+    private func enqueue(frameOf link: NodeLink) {
         guard link.frame.count > 0 else { return }
         let bytes = link.frame.bytes
         link.frame = ByteWriter(reserving: min(bytes.count, 64 << 10))
@@ -251,7 +250,7 @@ final class ClusterLoop: CallCarrier {
                 let correlation: UInt64 = try reader.read()
                 let response = try reader.readResponse()
                 _ = takeAttempt(correlation)
-                link.isDoubtful = false
+                link.isSuspect = false
                 calls.answered(correlation, response)
             }
         } catch {
@@ -260,8 +259,8 @@ final class ClusterLoop: CallCarrier {
         }
     }
 
-    func noteTrouble(_ correlation: UInt64) {
-        takeAttempt(correlation)?.isDoubtful = true
+    func attemptFailed(_ correlation: UInt64) {
+        takeAttempt(correlation)?.isSuspect = true
         refreshIfStale()
     }
 
@@ -294,7 +293,7 @@ final class ClusterLoop: CallCarrier {
         }
     }
 
-    func adopt(_ new: ClusterMap) {
+    private func adopt(_ new: ClusterMap) {
         guard !lineage.contains(new.node) else { return }
         if let newer = new.lineage, newer.count > lineage.count { lineage = newer }
         for link in links.values where link.isOpen && link.node.map(lineage.contains) == true {
@@ -309,28 +308,14 @@ final class ClusterLoop: CallCarrier {
             addresses[member.id] = member.address.description
         }
         for owner in Set(new.owners).sorted() where owner != 0 {
-            if let address = addresses[NodeID(owner)], let link = link(for: address) { dial(link) }
+            if let address = addresses[NodeID(owner)] { dial(address) }
         }
-        for node in addresses.keys.sorted() where links.count < Self.linksMin {
-            if let link = link(for: addresses[node]!) { dial(link) }
-        }
-        let waiting = mapWaiters
-        mapWaiters = []
-        for waiter in waiting { waiter(new) }
+        for node in addresses.keys.sorted() where links.count < Self.linksMin { dial(addresses[node]!) }
+        onFirstMap.take()?()
     }
-
-    private var mapWaiters: [(ClusterMap) -> Void] = []
-
-    /// Calls back with the next map.
-    func whenMapped(_ body: @escaping (ClusterMap) -> Void) {
-        if let map { body(map) } else { mapWaiters.append(body) }
-    }
-
-    var trouble: String? { lastTrouble }
 }
 
 extension Request {
-    /// Bytes of payload.
     var payloadBytes: Int {
         switch self {
         case .command(let command): command.payload.count

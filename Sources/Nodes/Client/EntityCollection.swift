@@ -88,7 +88,7 @@ public struct EntityReference<E: Entity>: Sendable {
         let response = await channel.perform(request, timeout: timeout)
         do throws(CommandError<C.Refusal>) {
             let receipt = try C.receipt(from: CommandResponse(response, kind: E.kind))
-            // A command without an entry has begun nothing.
+            // A command without a log entry has no messages or effects to wait for.
             if let flowLimit, case .committed = response {
                 do throws(Failure) { try await wait(for: receipt, timeout: flowLimit) } catch {
                     throw .outcomeUnknown(error)
@@ -127,11 +127,10 @@ public struct EntityReference<E: Entity>: Sendable {
     /// On return the erasure is committed. Each node removes the data from its journal within a second, or when it is
     /// back. Earlier backups keep it.
     /// - Returns: the entity's last revision.
-    /// - Throws: `.notFound` if it does not exist; `.overloaded` while messages of it are on their way.
+    /// - Throws: `.notFound` if it does not exist; `.overloaded` while it has undelivered messages.
     @discardableResult
     public func erase() async throws(Failure) -> UInt64 {
-        let (channel, timeout) = (channel, timeout)
-        let questions = try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }
+        let questions = try await channel.questions(about: E.kind, timeout: timeout)
         return try await questions.erase(String(decoding: bytes, as: UTF8.self)).receipt.revision
     }
 
@@ -139,22 +138,20 @@ public struct EntityReference<E: Entity>: Sendable {
         _ name: String, _ payload: [UInt8], _ consistency: ReadConsistency
     ) async throws(Failure) -> Answered {
         try EntityID.validate(bytes)
-        let query = EntityQuery(
-            kind: E.kind, entity: bytes, name: name, payload: payload,
-            consistency: consistency)
+        let query = EntityQuery(kind: E.kind, entity: bytes, name: name, payload: payload, consistency: consistency)
         switch await channel.perform(.query(query), timeout: timeout) {
         case .answered(let answered): return answered
         case .failed(let failure): throw failure.failure
-        case .committed, .refused, .document: throw Failure(.unreadableReply, "the node answered something else")
+        case .committed, .refused, .document: throw .unexpectedAnswer
         }
     }
 }
 
-/// The commands and queries of an entity as what can be called on a reference to it.
+/// An entity's commands and queries as methods of a reference to it.
 public protocol EntityCalls<Target>: Sendable {
     /// The entity.
     associatedtype Target: Entity
-    /// The calls of one entity.
+    /// Creates the calls for one entity.
     init(_ entity: EntityReference<Target>)
 }
 
@@ -187,7 +184,7 @@ extension RequestID {
 }
 
 extension CommandResponse {
-    /// What a raw answer to a command of `kind` says.
+    /// Interprets a raw answer to a command of `kind`.
     public init(_ response: Response, kind: String) {
         switch response {
         case .committed(let committed):
@@ -203,8 +200,7 @@ extension CommandResponse {
         case .refused(let refused): self = .refused(json: refused.json, message: refused.message)
         case .failed(let failure):
             self = failure.outcome == .unknown ? .outcomeUnknown(failure.failure) : .notCommitted(failure.failure)
-        case .document:
-            self = .outcomeUnknown(Failure(.unreadableReply, "the node answered something else"))
+        case .document: self = .outcomeUnknown(.unexpectedAnswer)
         }
     }
 }

@@ -3,7 +3,7 @@ package import HoldfastPrimitives
 internal import HoldfastProtocol
 
 extension EntityReference {
-    /// A reference whose commands return only when what they began has ended, as for ``wait(for:timeout:)``.
+    /// A reference whose commands return only after their messages and effects, as for ``wait(for:timeout:)``.
     ///
     /// ```swift
     /// try await purchases["17"].waiting(upTo: .seconds(5)).place(cents: 500)
@@ -17,10 +17,10 @@ extension EntityReference {
         return reference
     }
 
-    /// Waits until a command's messages are answered, its effects are done, and the same holds for the commands that
+    /// Waits until a command's messages are answered, its effects are done, and so are the commands that
     /// follow them. Works from any process, and across restarts and failovers.
     ///
-    /// Does not wait for timers, nor for what the receiver of a message begins in turn.
+    /// Does not wait for timers, nor for the messages and effects of a message's receiver.
     /// - Parameter receipt: of a command to this entity.
     /// - Throws: `.unfinished` with what is still open, after `timeout` or as soon as a step waits for an operator.
     public func wait<Reply>(for receipt: Receipt<Reply>, timeout: Duration = .seconds(10)) async throws(Failure) {
@@ -45,14 +45,14 @@ extension ClusterAccess {
             var reason: String
             var isParked = false
             do throws(Failure) {
-                // The last question also needs time for its answer.
+                // The last request also needs time for its answer.
                 let open = try await ShardWork.list(in: shard, filter, limit: 1) {
                     await perform($0, timeout: max(remaining, .milliseconds(250)))
                 }
                 guard let item = open.first else { return }
                 (reason, isParked) = (item.status(in: shard), item.parked != nil)
             } catch {
-                reason = "its shard does not say how far the rest has come (\(error.code))"
+                reason = "its shard does not report the progress of the rest (\(error.code))"
             }
             guard remaining > .zero, !isParked, !Task.isCancelled else {
                 throw Failure(.unfinished, "the command took effect, but \(reason)")

@@ -69,7 +69,7 @@ extension Data: TextValue {
     package static var example: Data { Data() }
 }
 
-/// Its digits as text, `"12.5"`, because most JSON readers convert a number to binary floating point, which cannot hold
+/// Its digits as text, `"12.5"`, because most JSON readers convert a number to binary floating point, which cannot represent
 /// 0.1 exactly. A number is read as well, by its digits. The `Codable` form is an object of its parts.
 extension Decimal: TextValue {
     package var jsonText: String? { isNaN ? nil : description }

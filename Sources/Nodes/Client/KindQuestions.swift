@@ -81,18 +81,10 @@ package struct KindQuestions: Sendable {
     /// The code version that serves each shard, or why it is unknown.
     package func codes() async -> [(shard: ShardID, code: Result<ShardCode, Failure>)] {
         // In parallel, as each shard without an owner takes the whole time-out.
-        await withTaskGroup(of: (number: Int, code: Result<ShardCode, Failure>).self) { group in
-            for shard in 0..<shards { group.addTask { (shard, await code(of: shard)) } }
-            var found: [(number: Int, code: Result<ShardCode, Failure>)] = []
-            for await answer in group { found.append(answer) }
-            return found.sorted { $0.number < $1.number }.map { (ShardID(kind: kind, number: $0.number), $0.code) }
+        let codes = await concurrently(Array(0..<shards)) { (shard) async throws(Failure) -> ShardCode in
+            try await response(shard, .code).decoded()
         }
-    }
-
-    private func code(of shard: Int) async -> Result<ShardCode, Failure> {
-        do throws(Failure) { return .success(try await response(shard, .code).decoded()) } catch {
-            return .failure(error)
-        }
+        return codes.enumerated().map { (ShardID(kind: kind, number: $0), $1) }
     }
 
     /// Activates a version of the kind's code in all shards, whatever most of their nodes run.
@@ -131,25 +123,15 @@ package struct KindQuestions: Sendable {
         var retried = 0
         // Concurrent requests share a write to the journal.
         for start in stride(from: 0, to: parked.count, by: 64) {
-            let failures = await withTaskGroup(of: Failure?.self) { group in
-                for item in parked[start..<min(start + 64, parked.count)] {
-                    group.addTask {
-                        do throws(Failure) {
-                            try await settleWork(in: item.shard.number, item.work.number, isDropped: false)
-                            return nil
-                        } catch {
-                            return error
-                        }
-                    }
-                }
-                return await group.reduce(into: []) { $0.append($1) }
+            let results = await concurrently(Array(parked[start...].prefix(64))) { (item) async throws(Failure) in
+                try await settleWork(in: item.shard.number, item.work.number, isDropped: false)
             }
-            retried += failures.count { $0 == nil }
-            // An item may have been retried or dropped meanwhile.
-            if let failure = failures.lazy.compactMap(\.self).first(where: {
-                ![.notFound, .conflict].contains($0.code)
-            }) {
-                throw failure
+            for result in results {
+                switch result {
+                case .success: retried += 1
+                // An item may have been retried or dropped meanwhile.
+                case .failure(let failure): guard [.notFound, .conflict].contains(failure.code) else { throw failure }
+                }
             }
         }
         return retried
@@ -159,6 +141,24 @@ package struct KindQuestions: Sendable {
         _ shard: Int, _ topic: ShardQuestion.Topic, _ consistency: ReadConsistency = .linearizable
     ) async -> Response {
         await ask(.shard(ShardQuestion(kind: kind, shard: UInt32(shard), topic: topic, consistency: consistency)))
+    }
+
+    /// Runs `body` for all items at once, and returns the results in the items' order.
+    func concurrently<Item: Sendable, Value: Sendable>(
+        _ items: [Item], _ body: @escaping @Sendable (Item) async throws(Failure) -> Value
+    ) async -> [Result<Value, Failure>] {
+        await withTaskGroup(of: (Int, Result<Value, Failure>).self) { group in
+            for (offset, item) in items.enumerated() {
+                group.addTask {
+                    do throws(Failure) { return (offset, .success(try await body(item))) } catch {
+                        return (offset, .failure(error))
+                    }
+                }
+            }
+            var results = [Result<Value, Failure>?](repeating: nil, count: items.count)
+            for await (offset, result) in group { results[offset] = result }
+            return results.compactMap { $0 }
+        }
     }
 }
 

@@ -12,7 +12,7 @@ package import HoldfastPrimitives
 package struct MonotonicClock: Sendable {
     package init() {}
 
-    /// Goes on while the machine sleeps, so that sleep is noticed as a pause.
+    /// Keeps running while the machine sleeps, so that sleep is noticed as a pause.
     package var now: Instant {
         var time = timespec()
         #if os(Linux)

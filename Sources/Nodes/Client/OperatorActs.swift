@@ -8,12 +8,16 @@ internal import HoldfastProtocol
 extension OperatorAct {
     /// `user@host` of this process. Under `sudo`, the user who called it.
     package static var localSource: String {
-        var host = [CChar](repeating: 0, count: 256)
-        gethostname(&host, 255)
         let user = ProcessInfo.processInfo.environment["SUDO_USER"] ?? NSUserName()
-        return (user.isEmpty ? "\(getuid())" : user) + "@"
-            + String(decoding: host.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+        return (user.isEmpty ? "\(getuid())" : user) + "@" + localHostName()
     }
+}
+
+/// Empty if unknown. `ProcessInfo.hostName` may wait for DNS.
+func localHostName() -> String {
+    var name = [CChar](repeating: 0, count: 256)
+    guard gethostname(&name, 255) == 0 else { return "" }
+    return String(decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
 }
 
 extension ClusterAccess {

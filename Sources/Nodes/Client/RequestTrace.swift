@@ -55,7 +55,7 @@ package enum RequestTrace {
 }
 
 extension Tracer {
-    /// Nil if the tracer does not speak W3C Trace Context.
+    /// Nil if the tracer does not support W3C Trace Context.
     package func traceparent(of context: InstrumentationContext) -> Traceparent? {
         var parent: Traceparent?
         inject(context, into: &parent, using: TraceparentField())

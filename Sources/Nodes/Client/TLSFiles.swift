@@ -1,7 +1,6 @@
 package import HoldfastTransport
 
-/// The files with which a node or a client proves who it is: each in PEM, made by `holdfast certificates` or by a CA of
-/// your own.
+/// The PEM files with which a node or a client authenticates, from `holdfast certificates` or your own CA.
 ///
 /// ```swift
 /// configuration.tls = TLSFiles(ca: "certificates/ca.pem", certificate: "certificates/node1.pem", key: "certificates/node1.key")
@@ -14,7 +13,7 @@ public struct TLSFiles: Hashable, Sendable {
     /// The certificate's private key.
     public var key: String
 
-    /// Files by their paths.
+    /// Creates the set from the files' paths.
     public init(ca: String, certificate: String, key: String) {
         self.ca = ca
         self.certificate = certificate
@@ -23,19 +22,8 @@ public struct TLSFiles: Hashable, Sendable {
 
     /// Reads them on a thread that may block.
     package func load() async throws(TransportError) -> TransportSecurity {
-        let files = self
-        let result: Result<TransportSecurity, TransportError> = await withCheckedContinuation { continuation in
-            BlockingThread.run("holdfast-certificates") {
-                do throws(TransportError) {
-                    continuation.resume(
-                        returning: .success(
-                            try TransportSecurity(
-                                caFile: files.ca, certificateFile: files.certificate, keyFile: files.key)))
-                } catch {
-                    continuation.resume(returning: .failure(error))
-                }
-            }
+        try await BlockingThread.value("holdfast-certificates") { () throws(TransportError) in
+            try TransportSecurity(caFile: ca, certificateFile: certificate, keyFile: key)
         }
-        return try result.get()
     }
 }

@@ -43,4 +43,14 @@ package enum BlockingThread {
         thread.stackSize = 8 << 20
         thread.start()
     }
+
+    /// Waits for the result of `body`, even if the task is cancelled.
+    package static func value<Value: Sendable, Failure: Error>(
+        _ name: String, _ body: @escaping @Sendable () throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        let result: Result<Value, Failure> = await withCheckedContinuation { continuation in
+            run(name) { continuation.resume(returning: Result(catching: body)) }
+        }
+        return try result.get()
+    }
 }

@@ -2,7 +2,6 @@ internal import Foundation
 internal import HoldfastTransport
 internal import Logging
 internal import NIOCore
-internal import NIOPosix
 internal import Synchronization
 
 /// Checks a node's certificates every few seconds, and reads them again when they have changed.
@@ -14,7 +13,7 @@ final class CertificateWatch: Sendable {
     private let logger: Logger
     private let task = Mutex<RepeatedTask?>(nil)
     /// Why the files were unusable the last time.
-    private let trouble = Mutex<String?>(nil)
+    private let lastError = Mutex<String?>(nil)
 
     private static let interval = TimeAmount.seconds(5)
 
@@ -25,14 +24,14 @@ final class CertificateWatch: Sendable {
 
     func start(on loop: any EventLoop) {
         let repeated = loop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) { [self] _ in
-            BlockingThread.run("holdfast-certificates") { self.look(isForced: false) }
+            BlockingThread.run("holdfast-certificates") { self.reload(isForced: false) }
         }
         task.withLock { $0 = repeated }
     }
 
     func stop() { task.withLock { $0 }?.cancel() }
 
-    func look(isForced: Bool) {
+    func reload(isForced: Bool) {
         do throws(TransportError) {
             if try security.reload(isForced: isForced) {
                 let own = security.certificate
@@ -43,13 +42,9 @@ final class CertificateWatch: Sendable {
                         "valid.until": "\(Date(timeIntervalSince1970: Double(own.notValidAfter)).formatted(.iso8601))",
                     ])
             }
-            trouble.withLock { $0 = nil }
+            lastError.withLock { $0 = nil }
         } catch {
-            let isNew = trouble.withLock { last in
-                defer { last = error.description }
-                return last != error.description
-            }
-            if isNew {
+            if lastError.withLock({ exchange(&$0, with: error.description) }) != error.description {
                 logger.error("the new certificates cannot be used; the old ones stay", metadata: ["error": "\(error)"])
             }
         }
@@ -100,8 +95,5 @@ extension TLSFiles {
 
 extension NodeConfiguration {
     /// Throws what a start with this configuration would throw before it uses the folder or a port.
-    package func check() async throws(NodeError) {
-        _ = try await NodeStarter(configuration: self, kinds: [], loop: MultiThreadedEventLoopGroup.singleton.next())
-            .check()
-    }
+    package func check() async throws(NodeError) { _ = try await NodeStarter(self) }
 }

@@ -107,7 +107,7 @@ extension HTTPRoute {
         }
 
         /// A parameter of the path as a number, or another type.
-        /// - Throws: `.malformed` if it is none.
+        /// - Throws: `.malformed` if it is not of that type.
         public func parameter<Value: LosslessStringConvertible>(_ name: String, as _: Value.Type) throws -> Value {
             try Self.value(of: name, parameter(name))
         }
@@ -116,7 +116,7 @@ extension HTTPRoute {
         public func query(_ name: String) -> String? { queryItems[name] }
 
         /// A query parameter as a number, or another type; nil if it is missing.
-        /// - Throws: `.malformed` if it is none.
+        /// - Throws: `.malformed` if it is not of that type.
         public func query<Value: LosslessStringConvertible>(_ name: String, as _: Value.Type) throws -> Value? {
             try query(name).map { try Self.value(of: name, $0) }
         }
@@ -184,7 +184,7 @@ extension HTTPRoute {
         /// What is wrong, for people.
         public var message: String
 
-        /// An error of these parts.
+        /// Creates an error.
         public init(status: Int, code: String, message: String) {
             (self.status, self.code, self.message) = (status, code, message)
         }

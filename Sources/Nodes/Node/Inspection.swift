@@ -7,7 +7,7 @@ public import HoldfastProtocol
 public import HoldfastRaft
 package import HoldfastShards
 
-/// Questions about one node's replica of a group, for backups and checks.
+/// Requests about one node's replica of a group, for backups and checks.
 extension ClusterAccess {
     /// How far the node's log of the group goes.
     public func standing(of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)) async throws(Failure)
@@ -40,14 +40,7 @@ extension ClusterAccess {
         try await ask(group, node, .states(at: index, after: entity), timeout).decoded(by: StateDigests.init(encoded:))
     }
 
-    /// The node rebuilds some of the group's states from their events.
-    package func remake(_ entities: [[UInt8]], of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10))
-        async throws(Failure) -> RebuildReport
-    {
-        try await ask(group, node, .remake(entities), timeout).decoded()
-    }
-
-    /// The node's newest durable checkpoint of the group: its place, and `ShardCheckpoint.encoded()`.
+    /// The node's newest durable checkpoint of the group: its log position, and `ShardCheckpoint.encoded()`.
     public func checkpoint(
         of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> (point: SnapshotPoint, bytes: [UInt8]) {
@@ -63,7 +56,7 @@ extension ClusterAccess {
         }
     }
 
-    /// The shard's owner holds commands for a moment, so that a backup has all shards as of one moment.
+    /// The shard's owner pauses commands briefly, so that a backup has all shards as of one moment.
     /// - Returns: the shard's last entry, once everything answered before is committed.
     public func hold(
         _ group: GroupID, on node: NodeID, cut: UInt64, milliseconds: UInt32, timeout: Duration
@@ -71,8 +64,8 @@ extension ClusterAccess {
         try await ask(group, node, .hold(cut: cut, milliseconds: milliseconds), timeout).decoded()
     }
 
-    /// Ends a hold.
-    /// - Throws: `cut-broken` if the hold was interrupted.
+    /// Ends the pause that `hold` began.
+    /// - Throws: `cut-broken` if the pause was interrupted.
     public func release(_ group: GroupID, on node: NodeID, cut: UInt64, timeout: Duration) async throws(Failure)
         -> FencePoint
     {
@@ -158,7 +151,7 @@ extension ClusterAccess {
         var found = RebuiltStates()
         if let entity {
             let id = try EntityID(entity)
-            try await remake(
+            try await rebuild(
                 [id.bytes], in: ShardID(kind: kind, number: id.shard(of: questions.shards)), status, &found, timeout)
             guard found.entities > 0 || !found.pending.isEmpty else {
                 throw Failure(.notFound, "nothing is known of “\(entity)”: there is nothing to rebuild")
@@ -183,14 +176,14 @@ extension ClusterAccess {
             let page = try await questions.entities(in: number, selection)
             let entities = page.entities.map { Array($0.id.utf8) }
             if !entities.isEmpty {
-                try await remake(entities, in: ShardID(kind: questions.kind, number: number), status, &found, timeout)
+                try await rebuild(entities, in: ShardID(kind: questions.kind, number: number), status, &found, timeout)
             }
             guard let next = page.next else { return }
             selection.after = Array(next.utf8)
         }
     }
 
-    private func remake(
+    private func rebuild(
         _ entities: [[UInt8]], in shard: ShardID, _ status: ClusterStatus, _ found: inout RebuiltStates,
         _ timeout: Duration
     ) async throws(Failure) {
@@ -205,7 +198,7 @@ extension ClusterAccess {
                 continue
             }
             do throws(Failure) {
-                let report = try await remake(entities, of: state.group, on: node, timeout: timeout)
+                let report: RebuildReport = try await ask(state.group, node, .remake(entities), timeout).decoded()
                 most = max(most, report.remade)
                 if let first = report.kept.first {
                     found.pending[node] = "keeps the state of “\(first)” as it is, as \(Self.trimmed)"

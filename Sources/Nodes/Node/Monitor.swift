@@ -8,7 +8,7 @@ internal import HoldfastTransport
 internal import Logging
 internal import Synchronization
 
-/// Has the engine look for problems every second, adds those that it cannot see, and logs when each begins and ends.
+/// Collects problems every second, from the engine and from outside of it, and logs when each begins and ends.
 final class Monitor: Sendable {
     /// A read model that this process writes, and one of its kinds; without a kind, its database.
     struct Model: Hashable {
@@ -109,7 +109,7 @@ final class Monitor: Sendable {
         while (try? await Task.sleep(for: max(.seconds(3), min(pause, .seconds(60))))) != nil {
             let measured = await measure(node)
             lags.withLock { $0 = measured }
-            // Each reader costs questions to all shards of its kind: at most a few hundred a second.
+            // Each reader costs requests to all shards of its kind: at most a few hundred a second.
             pause = .milliseconds(10 * measured.reduce(0) { $0 + $1.shards })
         }
     }
@@ -134,7 +134,7 @@ final class Monitor: Sendable {
         for (kind, readers) in Dictionary(grouping: readers, by: \.kind) where !Task.isCancelled {
             do {
                 let questions = try await KindQuestions(kind) { await node.untraced($0, timeout: .seconds(2)) }
-                let end = try await questions.feed(.now, limit: 0, isFresh: true).position
+                let end = try await questions.end()
                 var lags: [ReaderLag] = []
                 for reader in readers { lags.append(try await reader.measured(to: end, questions)) }
                 measured += lags

@@ -32,46 +32,49 @@ public final class Node: ClusterAccess, Service {
     public var logger: Logger { configuration.logger }
 
     private let group: MultiThreadedEventLoopGroup
-    let loop: any EventLoop
-    let core: NIOLoopBound<NodeLoop>
+    private let loop: any EventLoop
+    private let core: NIOLoopBound<NodeLoop>
     let journal: Journal
     private let configuration: NodeConfiguration
     /// Nil if the node's connections have no TLS.
     public let security: TransportSecurity?
     private let certificates: CertificateWatch?
-    private let consumers = Mutex<Task<Void, Never>?>(nil)
+    private let consumerWatch = Mutex<Task<Void, Never>?>(nil)
     let monitor = Monitor()
     private let monitoring = Mutex<Task<Void, Never>?>(nil)
     private let ready: Latch
     private let ended: Latch
-    let watchdog: Watchdog
+    private let watchdog: Watchdog
     private let isStopped = Atomic(false)
     private let handOverBegan = Mutex<ContinuousClock.Instant?>(nil)
 
     init(
-        parts: NodeParts, group: MultiThreadedEventLoopGroup, configuration: NodeConfiguration
+        id: NodeID, address: String, advertisedAddress: String, group: MultiThreadedEventLoopGroup,
+        core: NIOLoopBound<NodeLoop>, journal: Journal, watchdog: Watchdog, ready: Latch, ended: Latch,
+        security: TransportSecurity?, configuration: NodeConfiguration
     ) {
-        id = parts.node
-        address = parts.address
-        advertisedAddress = parts.advertised
-        self.group = group
-        loop = parts.loop
-        core = parts.core
-        journal = parts.journal
-        ready = parts.ready
-        ended = parts.ended
-        watchdog = parts.watchdog
-        self.configuration = configuration
-        security = parts.security
-        certificates = parts.security.map { CertificateWatch($0, logger: configuration.logger) }
+        (self.id, self.address, self.advertisedAddress) = (id, address, advertisedAddress)
+        (self.group, loop, self.core, self.journal) = (group, core.eventLoop, core, journal)
+        (self.watchdog, self.ready, self.ended) = (watchdog, ready, ended)
+        (self.security, self.configuration) = (security, configuration)
+        certificates = security.map { CertificateWatch($0, logger: configuration.logger) }
         certificates?.start(on: loop)
-        loop.execute { [self] in core.value.effects.node = self }
+        loop.execute { [self] in core.value.node = self }
         monitoring.withLock { $0 = Task { await monitor.run(self) } }
-        guard configuration.engine.retainedEntries != nil else { return }
-        let watch = ConsumerWatch(table: ConsumerTable(self, timeout: .seconds(10))) { [loop, core] consumed in
-            loop.execute { core.value.engine.noteConsumed(consumed) }
+        if configuration.engine.retainedEntries != nil {
+            consumerWatch.withLock { $0 = Task { await watchConsumers() } }
         }
-        consumers.withLock { $0 = Task { await watch.run() } }
+    }
+
+    /// Reports the consumers' positions to an engine that trims its logs, so that unread events are kept longer.
+    /// Without a report, it keeps as much as for a consumer that has read nothing.
+    private func watchConsumers() async {
+        while !Task.isCancelled {
+            if let consumed = try? await consumers().consumed() {
+                loop.execute { [core] in core.value.engine.noteConsumed(consumed) }
+            }
+            try? await Task.sleep(for: .seconds(2))
+        }
     }
 
     /// Opens the journal, recovers, listens, and finds the cluster: founds it, joins it, or returns to it.
@@ -81,11 +84,9 @@ public final class Node: ClusterAccess, Service {
     ///   file is unchanged.
     public static func start(_ configuration: NodeConfiguration, kinds: [any Entity.Type] = []) async throws -> Node {
         for flaw in kinds.compactMap({ $0.flawOfKind }) { throw NodeError(.configuration, flaw) }
+        let starter = try await NodeStarter(configuration)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        do {
-            let parts = try await NodeStarter(configuration: configuration, kinds: kinds, loop: group.next()).start()
-            return Node(parts: parts, group: group, configuration: configuration)
-        } catch {
+        do { return try await starter.start(kinds, on: group) } catch {
             try? await group.shutdownGracefully()
             throw error
         }
@@ -108,7 +109,7 @@ public final class Node: ClusterAccess, Service {
     /// and the old ones stay in use.
     public func reloadCertificates() {
         guard let certificates else { return }
-        BlockingThread.run("holdfast-certificates") { certificates.look(isForced: true) }
+        BlockingThread.run("holdfast-certificates") { certificates.reload(isForced: true) }
     }
 
     /// Runs until the node fails or its service group shuts down; then transfers its shards, flushes and closes.
@@ -135,17 +136,16 @@ public final class Node: ClusterAccess, Service {
     public func stop() async {
         guard !isStopped.exchange(true, ordering: .acquiringAndReleasing) else { return }
         beginHandOver()
-        let core = core
         let clock = ContinuousClock()
         let end = (handOverBegan.withLock { $0 } ?? clock.now) + configuration.handOverTimeout
         while clock.now < end {
-            let isBusy = try? await loop.submit {
-                core.value.engine.isHandingOver || core.value.engine.isWriting || core.value.engine.isCheckpointing
-            }.get()
+            let isBusy = try? await onLoop {
+                $0.engine.isHandingOver || $0.engine.isWriting || $0.engine.isCheckpointing
+            }
             guard isBusy ?? false else { break }
             try? await clock.sleep(for: .milliseconds(10))
         }
-        // Tells the peers that this is an orderly end, so that they do not suspect the last commands of a crash.
+        // Announces an orderly shutdown, so that the peers do not suspect the last commands of a crash.
         try? await onLoop { $0.turn { $0.sayGoodbye() } }
         await close()
         ready.open(.failure(NodeError(.fault, "the node was stopped before it was ready")))
@@ -163,20 +163,17 @@ public final class Node: ClusterAccess, Service {
     private func close() async {
         let core = core
         certificates?.stop()
-        consumers.withLock { $0 }?.cancel()
+        consumerWatch.withLock { $0 }?.cancel()
         let monitoring = monitoring.withLock { $0 }
         monitoring?.cancel()
         try? await loop.flatSubmit {
             core.value.stop()
-            core.value.effects.node = nil
+            core.value.node = nil
             return core.value.transport.close()
         }.get()
         // It uses the loop, which ends below.
         await monitoring?.value
-        let journal = journal
-        let error = await withCheckedContinuation { (continuation: CheckedContinuation<JournalError?, Never>) in
-            BlockingThread.run("holdfast-close") { continuation.resume(returning: journal.close()) }
-        }
+        let error = await BlockingThread.value("holdfast-close") { [journal] in journal.close() }
         // A requested stop fails if acknowledged data did not reach the disk.
         if let error { ended.open(.failure(NodeError(error))) }
         try? await group.shutdownGracefully()
@@ -238,14 +235,11 @@ public final class Node: ClusterAccess, Service {
 extension Node {
     /// Why this node should get no requests now, as messages for operators; empty if it serves.
     public func obstacles() async -> [String] {
-        do {
-            return try await onLoop { core in
-                guard !core.hasStopped else { return ["the node has stopped"] }
-                return core.engine.obstacles + (core.transport.accepting.isShort ? [AcceptWatch.obstacle] : [])
-            }
-        } catch {
-            return ["the node has stopped"]
+        let found = try? await onLoop { core -> [String]? in
+            guard !core.hasStopped else { return nil }
+            return core.engine.obstacles + (core.transport.accepting.isShort ? [AcceptWatch.obstacle] : [])
         }
+        return found ?? ["the node has stopped"]
     }
 
     /// The cluster's problems, one line for each; `holdfast cluster status` has the details.
@@ -313,22 +307,4 @@ public struct NodeMeasurements: Sendable {
     package var problems: [Problem] = []
     /// The read models that this node writes and, on the coordinator, the consumers.
     package var readers: [ReaderLag] = []
-}
-
-/// Tells a node that trims its log, every few seconds, how far the cluster's consumers have read, so that unread events
-/// are kept longer.
-struct ConsumerWatch: Sendable {
-    let table: ConsumerTable
-    let tell: @Sendable ([String: [LogIndex]]) -> Void
-
-    private static let interval = Duration.seconds(2)
-
-    /// Runs until its task is cancelled. Without an answer, the node keeps as much as for a consumer that has read
-    /// nothing.
-    func run() async {
-        while !Task.isCancelled {
-            if let consumed = try? await table.consumed() { tell(consumed) }
-            try? await Task.sleep(for: Self.interval)
-        }
-    }
 }

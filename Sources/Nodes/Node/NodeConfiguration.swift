@@ -4,19 +4,11 @@ package import HoldfastEntities
 public import Logging
 public import Tracing
 
-#if canImport(Glibc)
-    internal import Glibc
-#elseif canImport(Musl)
-    internal import Musl
-#else
-    internal import Darwin
-#endif
-
 /// The configuration of a node.
 public struct NodeConfiguration: Sendable {
     /// The folder of the node's journal; created if missing.
     public var dataDirectory: String
-    /// `host:port` to listen on; port 0 takes any free one.
+    /// `host:port` to listen on; port 0 selects a free one.
     public var listenAddress = "127.0.0.1:7400"
     /// Where others reach this node, if not at `listenAddress`. If nil, and the node listens on all addresses, it looks
     /// for one that others can use.
@@ -70,19 +62,19 @@ extension TimeZones: TimeZoneRules {
 
 /// Reads the system's random numbers 32 at a time, which saves system calls for each command. Used by one thread.
 final class EntropyPool {
-    private var words = [UInt64](repeating: 0, count: 32)
+    private var numbers = [UInt64](repeating: 0, count: 32)
     private var used = 32
 
     func next() -> UInt64 {
-        if used == words.count { refill() }
+        if used == numbers.count { refill() }
         defer { used += 1 }
-        return words[used]
+        return numbers[used]
     }
 
     private func refill() {
         used = 0
         // `getentropy` returns at most 256 bytes. It fails only on systems without a random generator.
-        let result = words.withUnsafeMutableBytes { getentropy($0.baseAddress!, $0.count) }
-        if result != 0 { for position in words.indices { words[position] = .random(in: .min ... .max) } }
+        let result = numbers.withUnsafeMutableBytes { getentropy($0.baseAddress!, $0.count) }
+        if result != 0 { for position in numbers.indices { numbers[position] = .random(in: .min ... .max) } }
     }
 }

@@ -37,7 +37,7 @@ public struct NodeError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A stable name, more precise than `code` if possible, such as `in-use` or `corrupt` for a journal.
     public var name: String
 
-    /// An error of a kind, in words for a person.
+    /// Creates an error with a message for people.
     public init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message

@@ -27,7 +27,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private let start: FeedStart
     private let wanted: WantedEvents<E>
     private let isShared: Bool
-    private let hold = ClaimBox()
+    private let claim = ClaimBox()
 
     init(
         _ name: String, _ entities: EntityCollection<E>, _ start: FeedStart, _ wanted: WantedEvents<E>, isShared: Bool
@@ -38,39 +38,25 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     /// Creates a reader, which takes over the name when it is first asked for a change.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(consumer: self) }
 
-    /// Marks this change and all before it as processed. Waits while the cluster is unreachable.
+    /// Records this change and all before it as processed. Waits while the cluster is unreachable.
     ///
     /// Each acknowledgement writes a log entry. If there are many changes, acknowledge only some of them.
     /// - Throws: `.consumerTaken` if another reader has taken over the name, or the consumer was reset or deleted. Stop
     ///   reading then. With a shared name also if other readers have taken over shards of this one, because it was
     ///   disconnected for 30 seconds. They get the unacknowledged changes again.
     public func acknowledge(_ change: Change<E>) async throws {
-        guard let hold = hold.value, let position = change.position else {
+        guard let claim = claim.value, let position = change.position else {
             throw HoldfastEntities.Failure(
                 .malformed, "the consumer “\(name)” has not given this change; acknowledge what comes out of it")
         }
-        try await persist { () async throws(HoldfastEntities.Failure) in try await hold.acknowledge(position) }
-    }
-
-    /// Retries until `body` succeeds or fails permanently.
-    private func persist<Result>(_ body: () async throws(HoldfastEntities.Failure) -> Result) async throws -> Result {
-        var pause = Duration.milliseconds(50)
-        while true {
-            do throws(HoldfastEntities.Failure) { return try await body() } catch {
-                guard error.retryAfterMilliseconds != nil || [.unavailable, .timedOut].contains(error.code) else {
-                    throw error
-                }
-            }
-            try await Task.sleep(for: pause)
-            pause = Swift.min(pause * 2, .seconds(1))
-        }
+        try await retrying { try await claim.acknowledge(position) }
     }
 
     /// Reads the changes in batches.
     public struct AsyncIterator: AsyncIteratorProtocol {
         private let consumer: Consumer<E>
         private var changes: Changes<E>.AsyncIterator?
-        private var portion: Portion<E>?
+        private var assigned: AssignedChanges<E>?
 
         init(consumer: Consumer<E>) { self.consumer = consumer }
 
@@ -78,52 +64,59 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
         public mutating func next() async throws -> Change<E>? {
             do {
                 if consumer.isShared {
-                    if portion == nil { portion = try await consumer.join() }
-                    let consumer = consumer
-                    return try await portion?.next(consumer.persist)
+                    if assigned == nil { assigned = try await consumer.join() }
+                    return try await assigned?.next()
                 }
                 if changes == nil { changes = try await consumer.open() }
                 return try await changes?.next()
             } catch is CancellationError { return nil } catch let error as FeedError {
-                throw consumer.hold.value?.explaining(error) ?? error
+                throw consumer.claim.value?.explaining(error) ?? error
             }
         }
     }
 
+    private var table: ConsumerTable { entities.channel.consumers(timeout: entities.timeout) }
+
     private func open() async throws -> Changes<E>.AsyncIterator {
-        let table = ConsumerTable(entities.channel, timeout: entities.timeout)
-        let lease = try await persist { () async throws(HoldfastEntities.Failure) in
-            try await table.open(name, feed: E.kind, from: start)
-        }
-        hold.value = lease
+        let lease = try await retrying { try await table.open(name, feed: E.kind, from: start) }
+        claim.value = lease
         return Changes(entities: entities, start: lease.position.map(FeedStart.after) ?? .oldest, wanted: wanted)
             .makeAsyncIterator()
     }
 
-    private func join() async throws -> Portion<E> {
-        let table = ConsumerTable(entities.channel, timeout: entities.timeout)
-        let membership = try await persist { () async throws(HoldfastEntities.Failure) in
-            try await table.join(name, feed: E.kind, from: start)
+    private func join() async throws -> AssignedChanges<E> {
+        let membership = try await retrying { try await table.join(name, feed: E.kind, from: start) }
+        claim.value = membership
+        return AssignedChanges(membership, try await retrying { try await entities.questions() }, wanted)
+    }
+}
+
+/// Retries until `body` succeeds or fails permanently.
+private func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+    var pause = Duration.milliseconds(50)
+    while true {
+        do { return try await body() } catch let error as Failure {
+            guard error.retryAfterMilliseconds != nil || [.unavailable, .timedOut].contains(error.code) else {
+                throw error
+            }
         }
-        hold.value = membership
-        return Portion(
-            membership,
-            try await persist { () async throws(HoldfastEntities.Failure) in try await entities.questions() }, wanted)
+        try await Task.sleep(for: pause)
+        pause = min(pause * 2, .seconds(1))
     }
 }
 
 /// The newest reader's right to acknowledge.
 private final class ClaimBox: Sendable {
-    private let hold = Mutex<(any ConsumerClaim)?>(nil)
+    private let claim = Mutex<(any ConsumerClaim)?>(nil)
 
     var value: (any ConsumerClaim)? {
-        get { hold.withLock { $0 } }
-        set { hold.withLock { $0 = newValue } }
+        get { claim.withLock { $0 } }
+        set { claim.withLock { $0 = newValue } }
     }
 }
 
 /// Reads the shards that are currently assigned to this reader.
-private struct Portion<E: Entity> {
+private struct AssignedChanges<E: Entity> {
     private let membership: ConsumerMembership
     /// Ends with the iterator, so that a reader that has stopped loses its shards.
     private let presence: ConsumerPresence
@@ -135,24 +128,19 @@ private struct Portion<E: Entity> {
     private var count = 0
     /// The position before the batch.
     private var position: FeedPosition?
-    private var failure: HoldfastEntities.Failure?
+    private var failure: Failure?
 
     init(_ membership: ConsumerMembership, _ questions: KindQuestions, _ wanted: WantedEvents<E>) {
         (self.membership, self.questions, self.wanted) = (membership, questions, wanted)
         presence = membership.presence()
     }
 
-    /// - Parameter persist: retries a request until it is answered.
-    mutating func next(
-        _ persist: (() async throws(HoldfastEntities.Failure) -> FeedPosition?) async throws -> FeedPosition?
-    ) async throws -> Change<E>? {
+    mutating func next() async throws -> Change<E>? {
         var pause = Duration.milliseconds(5)
         while !Task.isCancelled {
             if membership.isDue {
                 let given = count > 0 ? batch[count - 1].position : position
-                if let start = try await persist({ () async throws(HoldfastEntities.Failure) in
-                    try await membership.renew(behind: given)
-                }) {
+                if let start = try await retrying({ [membership] in try await membership.renew(behind: given) }) {
                     // Drops changes of shards that another reader has now.
                     (batch, count, position, failure) = ([], 0, start, nil)
                     batches = FeedBatches(
@@ -173,7 +161,7 @@ private struct Portion<E: Entity> {
             } catch let error as FeedError where error.failure.retryAfterMilliseconds != nil {
             }
             try await Task.sleep(for: pause)
-            pause = Swift.min(pause * 2, questions.longestPause)
+            pause = min(pause * 2, questions.longestPause)
         }
         return nil
     }

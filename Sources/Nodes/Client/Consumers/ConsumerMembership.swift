@@ -11,10 +11,10 @@ internal import Synchronization
 package final class ConsumerMembership: ConsumerClaim {
     package let name: String
     private let table: ConsumerTable
-    private let part: Mutex<SharedPart>
+    private let part: Mutex<ReaderShare>
     private let id: String
 
-    init(table: ConsumerTable, name: String, part: SharedPart) {
+    init(table: ConsumerTable, name: String, part: ReaderShare) {
         (self.table, self.name, id) = (table, name, part.member)
         self.part = Mutex(part)
     }
@@ -38,11 +38,11 @@ package final class ConsumerMembership: ConsumerClaim {
     /// - Parameter position: after the last change that was returned.
     /// - Returns: the position to continue from if its shards have changed, otherwise nil.
     package func renew(behind position: FeedPosition?) async throws(Failure) -> FeedPosition? {
-        let (question, command) = part.withLock { $0.ask(at: .now) }
-        let portion = try await table.share(command, of: name)
+        let (attempt, command) = part.withLock { $0.ask(at: .now) }
+        let assignment = try await table.share(command, of: name)
         do throws(ConsumerRefusal) {
             return try part.withLock { (part) throws(ConsumerRefusal) in
-                try part.take(portion, for: question, behind: position, at: .now)
+                try part.adopt(assignment, for: attempt, behind: position, at: .now)
             }
         } catch { throw ConsumerTable.failure(error, name) }
     }
@@ -53,15 +53,15 @@ package final class ConsumerMembership: ConsumerClaim {
     package func acknowledge(_ position: FeedPosition) async throws(Failure) { try await ask(acknowledging: position) }
 
     /// Renews the lease while the reader processes a change.
-    func stay() async throws(Failure) {
+    func renewLease() async throws(Failure) {
         guard part.withLock(\.hasJoined) else { return }
         try await ask(acknowledging: nil)
     }
 
     private func ask(acknowledging position: FeedPosition?) async throws(Failure) {
-        let (question, command) = part.withLock { $0.ask(at: .now, acknowledging: position) }
-        let portion = try await table.share(command, of: name)
-        let isInTime = part.withLock { $0.hear(portion, for: question, at: .now) }
+        let (attempt, command) = part.withLock { $0.ask(at: .now, acknowledging: position) }
+        let assignment = try await table.share(command, of: name)
+        let isInTime = part.withLock { $0.noteRenewal(assignment, for: attempt, at: .now) }
         guard position == nil || isInTime else { throw ConsumerTable.lateAcknowledgement(name) }
     }
 
@@ -70,7 +70,7 @@ package final class ConsumerMembership: ConsumerClaim {
 }
 
 /// A reader's share of a feed.
-struct SharedPart: Sendable {
+struct ReaderShare: Sendable {
     let feed: String
     let reader: String
     let member: String
@@ -84,16 +84,16 @@ struct SharedPart: Sendable {
     private var lease: UInt64?
     private var newest = 0
     /// When the last answered request was sent.
-    private var heard: ContinuousClock.Instant
+    private var lastRenewed: ContinuousClock.Instant
     /// Whether other readers have taken over shards because the lease had run out.
     private var hasLostShards = false
 
     var hasJoined: Bool { lease != nil }
 
-    struct Question {
+    struct Attempt {
         fileprivate var number: Int
         /// When the request was sent. The new lease lasts at least `Share.length` from then on.
-        fileprivate var asked: ContinuousClock.Instant
+        fileprivate var sent: ContinuousClock.Instant
     }
 
     /// How often to ask. Much shorter than `ConsumerRecord.Share.length`.
@@ -107,43 +107,43 @@ struct SharedPart: Sendable {
     ) {
         self.interval = interval
         (self.feed, self.reader, self.member, self.origin, self.start) = (feed, reader, member, origin, start)
-        (next, heard) = (now, now)
+        (next, lastRenewed) = (now, now)
     }
 
     var resting: Set<Int> { Set(origin.places.indices).subtracting(shards) }
 
     mutating func ask(at now: ContinuousClock.Instant, acknowledging position: FeedPosition? = nil) -> (
-        Question, ConsumerRecord.Share
+        Attempt, ConsumerRecord.Share
     ) {
         newest += 1
         let command = ConsumerRecord.Share(
             feed: feed, reader: reader, member: member, lease: lease, shardCount: origin.places.count,
             shards: shards.sorted(),
             position: position.map { "\($0)" }, start: start.map { "\($0)" })
-        return (Question(number: newest, asked: now), command)
+        return (Attempt(number: newest, sent: now), command)
     }
 
     /// - Parameter given: the position after the last change that was returned.
     /// - Returns: the position to continue from if its shards have changed.
-    mutating func take(
-        _ portion: ConsumerRecord.Portion, for question: Question, behind given: FeedPosition?,
+    mutating func adopt(
+        _ assignment: ConsumerRecord.Assignment, for attempt: Attempt, behind given: FeedPosition?,
         at now: ContinuousClock.Instant
     ) throws(ConsumerRefusal) -> FeedPosition? {
         // The next changes are of the current shards.
-        defer { (heard, hasLostShards) = (max(heard, question.asked), false) }
+        defer { (lastRenewed, hasLostShards) = (max(lastRenewed, attempt.sent), false) }
         var position = origin
-        if let text = portion.position {
+        if let text = assignment.position {
             guard let read = try? FeedPosition(text), read.isOfHistory(of: origin) else { throw .otherHistory }
             position = read
         }
         // An acknowledgement sent meanwhile named the previous shards.
-        guard question.number == newest else { return nil }
-        lease = portion.lease
-        let (before, own) = (shards, Set(portion.shards))
+        guard attempt.number == newest else { return nil }
+        lease = assignment.lease
+        let (before, own) = (shards, Set(assignment.shards))
         shards = own
         // The next request releases the shards that it must give up.
-        let isLess = !before.isSubset(of: own)
-        next = isLess ? question.asked : question.asked + (portion.isSettled ? interval : Self.unsettledInterval)
+        let hasShrunk = !before.isSubset(of: own)
+        next = hasShrunk ? attempt.sent : attempt.sent + (assignment.isSettled ? interval : Self.unsettledInterval)
         guard own != before else { return nil }
         var start = given ?? origin
         // New shards continue from their acknowledged position.
@@ -151,16 +151,18 @@ struct SharedPart: Sendable {
         return start
     }
 
-    /// Takes the answer to an acknowledgement or a renewal. Does not change this reader's shards. That only happens in
-    /// `take`, between two changes.
-    /// - Returns: whether this reader has had its shards without a break since the last `take`.
-    mutating func hear(_ portion: ConsumerRecord.Portion, for question: Question, at now: ContinuousClock.Instant)
-        -> Bool
-    {
-        if now - heard >= ConsumerRecord.Share.length, !shards.isSubset(of: portion.shards) { hasLostShards = true }
-        heard = max(heard, question.asked)
-        if question.number == newest {
-            next = portion.isSettled && Set(portion.shards) == shards ? question.asked + interval : question.asked
+    /// Handles the answer to an acknowledgement or a lease renewal. This reader's shards only change in
+    /// `adopt`, between two changes.
+    /// - Returns: whether this reader has had its shards without a break since the last `adopt`.
+    mutating func noteRenewal(
+        _ assignment: ConsumerRecord.Assignment, for attempt: Attempt, at now: ContinuousClock.Instant
+    ) -> Bool {
+        if now - lastRenewed >= ConsumerRecord.Share.length, !shards.isSubset(of: assignment.shards) {
+            hasLostShards = true
+        }
+        lastRenewed = max(lastRenewed, attempt.sent)
+        if attempt.number == newest {
+            next = assignment.isSettled && Set(assignment.shards) == shards ? attempt.sent + interval : attempt.sent
         }
         return !hasLostShards
     }
@@ -179,7 +181,7 @@ package final class ConsumerPresence: Sendable {
         task = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak membership] _ in
             guard let membership, membership.isDue else { return }
             // A reader that has lost the name gets the error from its next request.
-            executor.run { try? await membership.stay() }
+            executor.run { try? await membership.renewLease() }
         }
     }
 

@@ -29,7 +29,7 @@ package struct ConsumerRecord: Entity, Hashable {
     package var reader: String?
     package var acknowledgedAt: Moment?
     /// The readers that share the name, in the order of joining; nil if a single reader has it.
-    package var members: [Member]?
+    package var members: [SharingReader]?
 
     package init() {}
 
@@ -37,7 +37,7 @@ package struct ConsumerRecord: Entity, Hashable {
     package static func upgrade(_ state: JSONObject, from version: UInt32) -> JSONObject? { state }
 
     /// One of several readers, and the shards that are reserved for it.
-    package struct Member: Codable, Hashable, Sendable {
+    package struct SharingReader: Codable, Hashable, Sendable {
         package var id: String
         /// Describes the reader, for people.
         package var reader: String
@@ -54,7 +54,7 @@ package struct ConsumerRecord: Entity, Hashable {
         case deleted
         /// The new assignment of shards. `lease` increases if a single reader had the name before; `position` is set
         /// for a new consumer.
-        case shared(feed: String, lease: UInt64, members: [Member], position: String?)
+        case shared(feed: String, lease: UInt64, members: [SharingReader], position: String?)
     }
 
     package mutating func apply(_ event: Event) {
@@ -129,7 +129,7 @@ package struct ConsumerRecord: Entity, Hashable {
         return merged.places == old?.places ? nil : "\(merged)"
     }
 
-    /// Sets the position to any place. Readers must then open the consumer again.
+    /// Sets any position. Readers must then open the consumer again.
     package struct Reset: Command {
         package var position: String?
 
@@ -158,13 +158,13 @@ package enum ConsumerRefusal: Error, Codable, Hashable, Sendable {
 }
 
 extension FeedPosition {
-    /// The later place of the two in each shard.
+    /// The later cursor of the two in each shard.
     func merged(with other: FeedPosition) -> FeedPosition {
         var merged = self
-        for (shard, place) in other.places.enumerated() where merged.places.indices.contains(shard) {
-            guard let place else { continue }
-            if let own = merged.places[shard], (own.index, own.passed) >= (place.index, place.passed) { continue }
-            merged.places[shard] = place
+        for (shard, cursor) in other.places.enumerated() where merged.places.indices.contains(shard) {
+            guard let cursor else { continue }
+            if let own = merged.places[shard], (own.index, own.passed) >= (cursor.index, cursor.passed) { continue }
+            merged.places[shard] = cursor
         }
         return merged
     }
@@ -191,7 +191,7 @@ extension ConsumerRecord {
         package var start: String?
 
         package func decide(_ record: ConsumerRecord, in context: Context) throws(ConsumerRefusal) -> Decision<
-            Event, Portion
+            Event, Assignment
         > {
             if let kind = record.feed, kind != feed { throw .otherFeed(kind) }
             guard (1...Limits.shardsPerKindMax).contains(shardCount) else { throw .otherHistory }
@@ -199,26 +199,26 @@ extension ConsumerRecord {
                 throw record.feed == nil ? .missing : .taken(by: record.readers)
             }
             var members = (record.members ?? []).filter { $0.id == member || $0.until > context.now }
-            let place = members.firstIndex { $0.id == member } ?? members.count
-            guard place < Self.membersMax else { throw .crowded(Self.membersMax) }
-            if place == members.count {
-                members.append(Member(id: member, reader: reader, until: context.now, shards: []))
+            let index = members.firstIndex { $0.id == member } ?? members.count
+            guard index < Self.membersMax else { throw .crowded(Self.membersMax) }
+            if index == members.count {
+                members.append(SharingReader(id: member, reader: reader, until: context.now, shards: []))
             }
-            let before = Set(members[place].shards)
-            let held = before.intersection(shards)
+            let before = Set(members[index].shards)
+            let kept = before.intersection(shards)
             // Includes shards that this request gives up, as no other reader has them yet.
             let position = try position.flatMap { (text) throws(ConsumerRefusal) in
                 try record.position(after: text, in: before)
             }
 
-            let due = shardCount / members.count + (place < shardCount % members.count ? 1 : 0)
-            var own = held.sorted()
-            if own.count < due {
-                let taken = Set(members.indices.filter { $0 != place }.flatMap { members[$0].shards })
-                own += (0..<shardCount).filter { !taken.contains($0) && !held.contains($0) }.prefix(due - own.count)
+            let quota = shardCount / members.count + (index < shardCount % members.count ? 1 : 0)
+            var own = kept.sorted()
+            if own.count < quota {
+                let taken = Set(members.indices.filter { $0 != index }.flatMap { members[$0].shards })
+                own += (0..<shardCount).filter { !taken.contains($0) && !kept.contains($0) }.prefix(quota - own.count)
             }
-            members[place].shards = own.sorted()
-            members[place].until = context.now + Self.length
+            members[index].shards = own.sorted()
+            members[index].until = context.now + Self.length
             let lease = record.members == nil ? record.lease &+ 1 : record.lease
             var events = [
                 Event.shared(feed: feed, lease: lease, members: members, position: record.feed == nil ? start : nil)
@@ -226,10 +226,10 @@ extension ConsumerRecord {
             if let position { events.append(.acknowledged(position: position, at: context.now)) }
             return Decision(
                 events: events,
-                reply: Portion(
-                    lease: lease, shards: Array(own.prefix(due)),
+                reply: Assignment(
+                    lease: lease, shards: Array(own.prefix(quota)),
                     position: position ?? (record.feed == nil ? start : record.position),
-                    isSettled: own.count == due))
+                    isSettled: own.count == quota))
         }
 
         /// How long a reader keeps its shards without a request.
@@ -239,7 +239,7 @@ extension ConsumerRecord {
     }
 
     /// The shards that a reader may read until its next request.
-    package struct Portion: Codable, Hashable, Sendable {
+    package struct Assignment: Codable, Hashable, Sendable {
         package var lease: UInt64
         package var shards: [Int]
         /// The position before which all readers have acknowledged everything.

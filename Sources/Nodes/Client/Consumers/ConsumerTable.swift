@@ -1,7 +1,6 @@
 internal import Foundation
 internal import HoldfastDirectory
 package import HoldfastEntities
-internal import HoldfastJSON
 package import HoldfastPrimitives
 internal import HoldfastProtocol
 
@@ -35,7 +34,7 @@ package struct ConsumerTable: Sendable {
         try Self.check(name, feed)
         _ = try await questions(feed)
         let command = ConsumerRecord.Open(
-            feed: feed, reader: Self.ownProcess(), start: try await place(start, in: feed)?.description)
+            feed: feed, reader: Self.ownProcess(), start: try await position(at: start, in: feed)?.description)
         let lease = try await sendRegistering(command, to: name)
         return ConsumerLease(
             table: self, name: name, number: lease.number,
@@ -49,13 +48,13 @@ package struct ConsumerTable: Sendable {
     ) async throws(Failure) -> ConsumerMembership {
         try Self.check(name, feed)
         let origin = try await questions(feed).oldest
-        let part = SharedPart(
+        let part = ReaderShare(
             feed: feed, reader: Self.ownProcess(), member: "\(UniqueID.random())", origin: origin,
-            start: try await place(start, in: feed), every: interval)
+            start: try await position(at: start, in: feed), every: interval)
         return ConsumerMembership(table: self, name: name, part: part)
     }
 
-    func share(_ command: ConsumerRecord.Share, of name: String) async throws(Failure) -> ConsumerRecord.Portion {
+    func share(_ command: ConsumerRecord.Share, of name: String) async throws(Failure) -> ConsumerRecord.Assignment {
         try await sendRegistering(command, to: name)
     }
 
@@ -77,7 +76,7 @@ package struct ConsumerTable: Sendable {
             throw error.code == .unknownKind ? Self.failure(.missing, name) : error
         }
         guard let feed else { throw Self.failure(.missing, name) }
-        let position = try await place(start, in: feed)
+        let position = try await self.position(at: start, in: feed)
         _ = try await send(ConsumerRecord.Reset(position: position?.description), to: name)
         return position
     }
@@ -96,8 +95,8 @@ package struct ConsumerTable: Sendable {
         for (feed, consumers) in Dictionary(grouping: try await recorded(), by: \.feed) {
             let beginning = try await questions(feed).beginning
             for position in consumers.map({ $0.position ?? beginning }) where position.isOfHistory(of: beginning) {
-                let places = position.places.map { $0?.index ?? .zero }
-                consumed[feed] = consumed[feed].map { zip($0, places).map(min) } ?? places
+                let indexes = position.places.map { $0?.index ?? .zero }
+                consumed[feed] = consumed[feed].map { zip($0, indexes).map(min) } ?? indexes
             }
         }
         return consumed
@@ -109,12 +108,10 @@ package struct ConsumerTable: Sendable {
         for feed in Set(found.map(\.feed)) {
             let questions = try await questions(feed)
             let end: FeedPosition
-            do throws(FeedError) { end = try await questions.feed(.now, limit: 0, isFresh: true).position } catch {
-                throw error.failure
-            }
-            for place in found.indices where found[place].feed == feed {
-                let position = found[place].position ?? questions.beginning
-                if position.isOfHistory(of: end) { found[place].behind = position.entries(to: end) }
+            do throws(FeedError) { end = try await questions.end() } catch { throw error.failure }
+            for index in found.indices where found[index].feed == feed {
+                let position = found[index].position ?? questions.beginning
+                if position.isOfHistory(of: end) { found[index].behind = position.entries(to: end) }
             }
         }
         return found.sorted { $0.name < $1.name }
@@ -131,8 +128,7 @@ package struct ConsumerTable: Sendable {
                     found.append(
                         ListedConsumer(
                             name: item.id, feed: feed, position: state.position.flatMap { try? FeedPosition($0) },
-                            reader: state.readers,
-                            acknowledgedAt: state.acknowledgedAt))
+                            reader: state.readers, acknowledgedAt: state.acknowledgedAt))
                 }
                 next = page.next
             } while next != nil
@@ -145,7 +141,7 @@ package struct ConsumerTable: Sendable {
 
     /// Turns a start into a position.
     /// - Throws: `.positionOfAnotherHistory`, `.positionGone`.
-    package func place(_ start: FeedStart, in feed: String) async throws(Failure) -> FeedPosition? {
+    package func position(at start: FeedStart, in feed: String) async throws(Failure) -> FeedPosition? {
         if start == .oldest { return nil }
         // A short read validates the position.
         let questions = try await questions(feed)
@@ -161,8 +157,7 @@ package struct ConsumerTable: Sendable {
     // MARK: The records
 
     private func questions(_ kind: String) async throws(Failure) -> KindQuestions {
-        let (channel, timeout) = (records.channel, records.timeout)
-        return try await KindQuestions(kind) { await channel.perform($0, timeout: timeout) }
+        try await records.channel.questions(about: kind, timeout: records.timeout)
     }
 
     private func send<C: Command<ConsumerRecord>>(_ command: C, to name: String) async throws(Failure) -> C.Reply
@@ -191,13 +186,7 @@ package struct ConsumerTable: Sendable {
 
     private func register() async throws(Failure) {
         let command = DirectoryCommand.registerKind(name: ConsumerRecord.kind, shards: Self.shards, replication: nil)
-        let body: [UInt8]
-        do throws(JSONError) { body = try JSON.encode(command) } catch { throw Failure(.malformed, "\(error)") }
-        if case .failed(let failure) = await records.channel.perform(
-            .cluster(.directory(body)), timeout: records.timeout)
-        {
-            throw failure.failure
-        }
+        _ = try await records.channel.change(command, timeout: records.timeout)
         // The other nodes learn of it a moment later.
         _ = try await questions(ConsumerRecord.kind)
     }
@@ -218,21 +207,16 @@ package struct ConsumerTable: Sendable {
     }
 
     /// Describes this process to people who look for a reader.
-    static func ownProcess() -> String {
-        var name = [UInt8](repeating: 0, count: 256)
-        let isNamed =
-            name.withUnsafeMutableBytes {
-                gethostname($0.baseAddress!.assumingMemoryBound(to: CChar.self), $0.count - 1)
-            } == 0
-        return "process \(getpid())"
-            + (isNamed ? " on \(String(decoding: name.prefix { $0 != 0 }, as: UTF8.self))" : "")
+    private static func ownProcess() -> String {
+        let host = localHostName()
+        return "process \(getpid())" + (host.isEmpty ? "" : " on \(host)")
     }
 
     static func lateAcknowledgement(_ name: String) -> Failure {
         Failure(
             .consumerTaken,
-            "the acknowledgement is late: nothing was heard of this reader of “\(name)” for \(ConsumerRecord.Share.length) or more, and other "
-                + "readers have taken over some of its part. They do again what it had not acknowledged. Read again to go on"
+            "the acknowledgement is late: this reader of “\(name)” was silent for \(ConsumerRecord.Share.length) or more, and other "
+                + "readers have taken over some of its shards. They repeat what it had not acknowledged. Read again to continue"
         )
     }
 
@@ -248,9 +232,9 @@ package struct ConsumerTable: Sendable {
             Failure(
                 .consumerTaken, "the consumer “\(name)” was reset to another position; read again to go on from there")
         case .otherFeed(let kind):
-            Failure(.conflict, "the consumer “\(name)” reads the events of “\(kind)”; take another name")
+            Failure(.conflict, "the consumer “\(name)” reads the events of “\(kind)”; choose another name")
         case .crowded(let limit):
-            Failure(.overloaded, "\(limit) readers share the name “\(name)” already, and it has no place for more")
+            Failure(.overloaded, "\(limit) readers share the name “\(name)” already, which is the limit")
         case .otherHistory:
             Failure(
                 .positionOfAnotherHistory,

@@ -3,7 +3,7 @@ package import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastProtocol
 
-/// An event of an entity, with its place in the feed.
+/// An event of an entity, with its position in the feed.
 public struct Change<E: Entity>: Sendable {
     /// The entity's id.
     public var id: String
@@ -21,13 +21,13 @@ public struct Change<E: Entity>: Sendable {
     public var requestID: String?
     /// The position after this change, to continue from when everything up to here is processed. Nil in a read model,
     /// which stores its own.
-    public var position: FeedPosition? { place.map { $0.batch.position(behind: $0.events) } }
+    public var position: FeedPosition? { progress.map { $0.batch.position(behind: $0.events) } }
 
     /// The change's batch, and how many of its events are processed after this change.
-    fileprivate var place: (batch: BatchPositions, events: Int)?
+    fileprivate var progress: (batch: BatchPositions, events: Int)?
 }
 
-/// Computes positions within a batch. A position has a place for each shard, so it is only computed for changes whose
+/// Computes positions within a batch. A position has a cursor for each shard, so it is only computed for changes whose
 /// position is read.
 package final class BatchPositions: Sendable {
     /// Consecutive events of one shard.
@@ -63,7 +63,7 @@ package final class BatchPositions: Sendable {
         var position = batch.start
         for run in runs where run.events.lowerBound < count {
             let isWhole = run.events.upperBound <= count
-            // Events of one entry share a place, which is after all of them.
+            // Events of one entry share a cursor, which is after all of them.
             let next = isWhole ? run.next : batch.events[count].event.place
             let last = batch.events[run.events.lowerBound..<min(count, run.events.upperBound)].last {
                 $0.event.place != next
@@ -204,7 +204,7 @@ extension Change {
             }
             // An event that upcasts have split is processed when its last part is.
             for part in first..<changes.count {
-                changes[part].place = (positions, part == changes.count - 1 ? offset + 1 : offset)
+                changes[part].progress = (positions, part == changes.count - 1 ? offset + 1 : offset)
             }
         }
         return (changes, nil)
@@ -220,7 +220,7 @@ extension Change {
         // Skips erasures, which only untyped feeds report.
         if read.entity.isEmpty { return }
         let id = String(decoding: read.entity, as: UTF8.self)
-        func take(_ event: E.Event) {
+        func emit(_ event: E.Event) {
             body(
                 Change(
                     id: id, revision: read.revision, event: event, shard: ShardID(kind: E.kind, number: item.shard),
@@ -229,9 +229,9 @@ extension Change {
                     requestID: read.requestKey.map { String(decoding: $0, as: UTF8.self) }))
         }
         do throws(JSONError) {
-            guard read.version < E.version || wanted.mayHaveOthers else { return take(try coder.decode(read.event)) }
+            guard read.version < E.version || wanted.mayHaveOthers else { return emit(try coder.decode(read.event)) }
             for event in try E.upcasts.today(read.event, of: read.version) where wanted.contains(event) {
-                take(try coder.decode(event))
+                emit(try coder.decode(event))
             }
         } catch {
             throw HoldfastEntities.Failure(
@@ -246,7 +246,7 @@ extension EntityCollection {
     ///
     /// ```swift
     /// for try await change in accounts.changes(.after(position)) {
-    ///     try await tell(change.id, change.event)
+    ///     try await notify(change.id, change.event)
     ///     if let position = change.position { try await keep("\(position)") }
     /// }
     /// ```

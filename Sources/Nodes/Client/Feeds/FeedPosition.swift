@@ -50,7 +50,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
                 throw MalformedBytes("\(count) shards")
             }
             places = []
-            for _ in 0..<count { places.append(try reader.readPlace()) }
+            for _ in 0..<count { places.append(try reader.readCursor()) }
             guard reader.isAtEnd else { throw MalformedBytes("there is more") }
         } catch {
             throw Self.malformed
@@ -63,8 +63,8 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
 
     /// The number of log entries between this position and a later one, over all shards.
     package func entries(to end: FeedPosition) -> UInt64 {
-        zip(places, end.places).reduce(0) { sum, place in
-            let (from, to) = (place.0?.index ?? .zero, place.1?.index ?? .zero)
+        zip(places, end.places).reduce(0) { sum, pair in
+            let (from, to) = (pair.0?.index ?? .zero, pair.1?.index ?? .zero)
             return sum &+ (to > from ? to.rawValue - from.rawValue : 0)
         }
     }
@@ -81,7 +81,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
         writer.write(history)
         writer.writeVariable(UInt64(places.count))
         writer.writeVariable(UInt64(turn))
-        for place in places { writer.write(place) }
+        for cursor in places { writer.write(cursor) }
         return Base64URL.encode(writer.bytes + Self.checksum(writer.bytes))
     }
 
@@ -92,7 +92,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Variable-length integers: seven bits per byte, lowest first; the highest bit marks that another byte follows.
+/// Variable-length integers: seven bits per byte, lowest first; the highest bit is set if another byte follows.
 extension ByteWriter {
     fileprivate mutating func writeVariable(_ value: UInt64) {
         var rest = value
@@ -103,12 +103,12 @@ extension ByteWriter {
         write(UInt8(rest))
     }
 
-    /// Indexes are below 2⁶², which leaves a bit to mark that a part of the entry has been read.
-    fileprivate mutating func write(_ place: LogCursor?) {
-        guard let place else { return writeVariable(0) }
-        writeVariable((place.index.rawValue + 1) << 1 | (place.passed > 0 ? 1 : 0))
-        writeVariable(place.term.rawValue)
-        if place.passed > 0 { writeVariable(UInt64(place.passed)) }
+    /// Indexes are below 2⁶², which leaves a flag bit for whether a part of the entry has been read.
+    fileprivate mutating func write(_ cursor: LogCursor?) {
+        guard let cursor else { return writeVariable(0) }
+        writeVariable((cursor.index.rawValue + 1) << 1 | (cursor.passed > 0 ? 1 : 0))
+        writeVariable(cursor.term.rawValue)
+        if cursor.passed > 0 { writeVariable(UInt64(cursor.passed)) }
     }
 }
 
@@ -123,7 +123,7 @@ extension ByteReader {
         throw MalformedBytes("a number of more than 64 bits")
     }
 
-    fileprivate mutating func readPlace() throws(MalformedBytes) -> LogCursor? {
+    fileprivate mutating func readCursor() throws(MalformedBytes) -> LogCursor? {
         let first = try readVariable()
         guard first > 0 else { return nil }
         guard first >> 1 > 0, first >> 1 <= 1 << 62 else { throw MalformedBytes("an index out of range") }
@@ -134,7 +134,7 @@ extension ByteReader {
 
 /// Reads a feed in batches, and the next batch while the caller processes the current one.
 ///
-/// Holds at most two batches, however slow the caller is.
+/// Keeps at most two batches, however slow the caller is.
 package struct FeedBatches: Sendable {
     private let questions: KindQuestions
     private let types: [String]
@@ -145,7 +145,7 @@ package struct FeedBatches: Sendable {
 
     /// - Parameters:
     ///   - limit: the most events in a batch.
-    ///   - resting: shards to skip; their places in the position stay the same.
+    ///   - resting: shards to skip; their cursors in the position stay the same.
     package init(_ questions: KindQuestions, from start: FeedStart, types: [String], limit: Int, resting: Set<Int> = [])
     {
         self.questions = questions
@@ -157,16 +157,15 @@ package struct FeedBatches: Sendable {
 
     /// The next batch; empty if there are no new events. After an error, the next call tries again.
     package nonisolated(nonsending) mutating func next() async throws -> FeedBatch {
-        let reading = ahead ?? FeedReading(read(from: start))
-        ahead = nil
+        let reading = ahead.take() ?? read()
         let batch = try await reading.batch
         start = .after(batch.position)
-        if batch.hasMore { ahead = FeedReading(read(from: start)) }
+        if batch.hasMore { ahead = read() }
         return batch
     }
 
-    private func read(from start: FeedStart) -> @Sendable () async throws -> FeedBatch {
-        { [questions, types, limit, resting] in
+    private func read() -> FeedReading {
+        FeedReading { [questions, start, types, limit, resting] in
             try await questions.feed(start, types: types, limit: limit, isFresh: false, resting: resting)
         }
     }

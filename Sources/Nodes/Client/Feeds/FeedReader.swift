@@ -61,13 +61,13 @@ extension KindQuestions {
     ///   - limit: the most events to return.
     ///   - isFresh: whether to include every event whose command was answered before this call. If not, any replica may
     ///     answer from what it has applied.
-    ///   - resting: shards to skip; their places in the position stay the same.
+    ///   - resting: shards to skip; their cursors in the position stay the same.
     package func feed(
         _ start: FeedStart, types: [String] = [], limit: Int, isFresh: Bool, resting: Set<Int> = []
     ) async throws(FeedError) -> FeedBatch {
         switch start {
         case .oldest: return try await read(oldest, types, limit, isFresh, resting)
-        case .now: return FeedBatch(position: try await end(oldest))
+        case .now: return FeedBatch(position: try await end())
         case .after(let position):
             guard position.isOfHistory(of: oldest) else { throw FeedError(Self.otherHistory) }
             return try await read(position, types, limit, isFresh, resting)
@@ -89,8 +89,8 @@ extension KindQuestions {
     }
 
     /// The current end of every shard's log.
-    private func end(_ position: FeedPosition) async throws(FeedError) -> FeedPosition {
-        var position = position
+    package func end() async throws(FeedError) -> FeedPosition {
+        var position = oldest
         let selection = EventSelection(start: .end, limit: 0)
         for (shard, answer) in await ask(Array(0..<shards), { _ in (selection, .linearizable) }) {
             switch answer {
@@ -115,9 +115,9 @@ extension KindQuestions {
         // Ends when half of the limit is reached, as the rest is not worth another round of requests.
         while !asked.isEmpty, 2 * batch.events.count < limit, ContinuousClock.now < end {
             let share = max(1, (limit - batch.events.count) / asked.count)
-            let places = batch.position.places
+            let cursors = batch.position.places
             let answers = await ask(asked) { shard in
-                let start = places[shard].map { EventSelection.Start.after($0) } ?? .oldest
+                let start = cursors[shard].map { EventSelection.Start.after($0) } ?? .oldest
                 return (
                     EventSelection(start: start, limit: UInt32(clamping: share), types: types),
                     isFresh ? .linearizable : .local
@@ -126,17 +126,17 @@ extension KindQuestions {
             asked = []
             for (shard, answer) in answers {
                 switch answer {
-                // Continues without the shard, whose place stays the same.
+                // Continues without the shard, whose cursor stays the same.
                 case .failure(let failure): problem = failure
                 case .success(let page):
                     switch page.standing {
                     case .otherLog: throw FeedError(Self.otherHistory)
-                    case .trimmed where places[shard] == nil:
-                        // Events were trimmed while reading from the oldest one, which is here now.
+                    case .trimmed where cursors[shard] == nil:
+                        // Events were trimmed while reading from the oldest one, so continue at the new oldest.
                         batch.position.places[shard] = page.through
                         asked.append(shard)
                     case .trimmed: gone[shard] = page.through
-                    // What an event was split into comes whole, and may be more than the limit.
+                    // The parts of a split event come together, and may exceed the limit.
                     case .there where !batch.events.isEmpty && page.events.count > limit - batch.events.count:
                         batch.hasMore = true
                         next = next ?? shard
@@ -150,7 +150,7 @@ extension KindQuestions {
         }
         if !gone.isEmpty {
             var oldest = start
-            for (shard, place) in gone { oldest.places[shard] = place }
+            for (shard, cursor) in gone { oldest.places[shard] = cursor }
             throw FeedError(Self.positionGone, oldest: oldest)
         }
         if let problem, batch.events.isEmpty { throw FeedError(problem) }
@@ -159,7 +159,7 @@ extension KindQuestions {
         return batch
     }
 
-    /// Then a page ends with the events found so far, as few may match.
+    /// After this time a page ends with the events found so far, as few may match.
     private static let pageTime = Duration.seconds(1)
 
     /// Asks several shards and returns the answers in the same order. If a local replica cannot answer, asks the
@@ -167,24 +167,14 @@ extension KindQuestions {
     private func ask(
         _ shards: [Int], _ question: @escaping @Sendable (Int) -> (EventSelection, ReadConsistency)
     ) async -> [(shard: Int, answer: Result<FeedPage, Failure>)] {
-        await withTaskGroup(of: (Int, Result<FeedPage, Failure>).self) { group in
-            for (place, shard) in shards.enumerated() {
-                group.addTask {
-                    let (selection, consistency) = question(shard)
-                    do throws(Failure) {
-                        let page = try await events(in: shard, selection, consistency)
-                        // The replica may be behind, or may have trimmed more than the owner.
-                        guard page.standing != .there, consistency == .local else { return (place, .success(page)) }
-                        return (place, .success(try await events(in: shard, selection, .linearizable)))
-                    } catch {
-                        return (place, .failure(error))
-                    }
-                }
-            }
-            var answers: [Result<FeedPage, Failure>?] = Array(repeating: nil, count: shards.count)
-            for await (place, answer) in group { answers[place] = answer }
-            return zip(shards, answers).compactMap { shard, answer in answer.map { (shard, $0) } }
+        let answers = await concurrently(shards) { (shard) async throws(Failure) -> FeedPage in
+            let (selection, consistency) = question(shard)
+            let page = try await events(in: shard, selection, consistency)
+            // The replica may be behind, or may have trimmed more than the owner.
+            guard page.standing != .there, consistency == .local else { return page }
+            return try await events(in: shard, selection, .linearizable)
         }
+        return zip(shards, answers).map { ($0, $1) }
     }
 
     private static let otherHistory = Failure(

@@ -30,8 +30,8 @@ final class ExecutionFile: ExecutionRecorder {
 
     /// Opens the folder's execution file, and reads it.
     /// - Returns: nil if it cannot be created. The node starts without it.
-    static func take(from folder: String) -> (mark: ExecutionFile, found: LastExecution?)? {
-        // A store into the page may be refused.
+    static func load(from folder: String) -> (file: ExecutionFile, found: LastExecution?)? {
+        // Writing to the page may raise a signal, which must be caught.
         holdfast_catch_traps(0)
         let path = "\(folder)/\(fileName)"
         JournalFolder.makeFileWrittenInPlace(path)
@@ -45,12 +45,12 @@ final class ExecutionFile: ExecutionRecorder {
             close(file)
             return nil
         }
-        let mark = ExecutionFile(page, file)
-        let found = mark.read() ?? mark.readKept(now: time(nil))
+        let recorder = ExecutionFile(page, file)
+        let found = recorder.read() ?? recorder.readKept()
         // An earlier process may have written more than its last execution needs.
-        mark.written = quarter
-        mark.end(wasExecuted: false)
-        return (mark, found)
+        recorder.written = quarter
+        recorder.end(wasExecuted: false)
+        return (recorder, found)
     }
 
     private init(_ page: UnsafeMutableRawPointer, _ file: Int32) {
@@ -68,30 +68,31 @@ final class ExecutionFile: ExecutionRecorder {
     var address: UnsafeRawPointer { UnsafeRawPointer(page) }
 
     private static let first = 16
-    /// The second half has what the first half said at the last start that found something.
+    /// The second half has a copy of the last execution that a start found in the first half.
     private static let half = size / 2
     /// Kind, entity, name and key, with their lengths, fit below it.
     private static let quarter = size / 4
     private static let refusals = half + quarter
-    private static let refusalBytes = 16
+    /// Each has a digest and a time, of eight bytes each.
+    private static let refusalSlots = stride(from: refusals, to: size, by: 16)
     private static let memorySeconds: Int64 = 600
     private static let counter = 8
     /// The end of the last execution's data.
     private var written = first
-    /// In seconds: when it is next tried to put a page back into its file.
-    private var nextFastening = 0
-    private static let fasteningSeconds = 10
+    /// When to try again to map a detached page to its file, in seconds since 1970.
+    private var nextReattachment = 0
+    private static let reattachmentSeconds = 10
 
-    private func fasten() {
+    private func reattach() {
         let now = time(nil)
-        guard now >= nextFastening else { return }
-        nextFastening = holdfast_fasten_mark(page, file) == 1 ? 0 : now + Self.fasteningSeconds
+        guard now >= nextReattachment else { return }
+        nextReattachment = holdfast_fasten_mark(page, file) == 1 ? 0 : now + Self.reattachmentSeconds
     }
 
     func begin(
         _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?
     ) {
-        if page.load(fromByteOffset: Int(HOLDFAST_MARK_IS_LOOSE), as: UInt8.self) != 0 { fasten() }
+        if page.load(fromByteOffset: Int(HOLDFAST_MARK_IS_LOOSE), as: UInt8.self) != 0 { reattach() }
         var writer = Cursor(page: page, offset: Self.first, end: Self.quarter)
         writer.write(kind)
         entity.withUnsafeBytes { writer.write($0) }
@@ -126,24 +127,20 @@ final class ExecutionFile: ExecutionRecorder {
 
     /// Replaces the oldest one.
     func remember(_ refused: UInt64) {
-        let places = stride(from: Self.refusals, to: Self.size, by: Self.refusalBytes)
-        let place = places.min { moment(at: $0) < moment(at: $1) } ?? Self.refusals
-        page.storeBytes(of: refused, toByteOffset: place, as: UInt64.self)
-        page.storeBytes(of: Int64(time(nil)), toByteOffset: place + 8, as: Int64.self)
+        let slot = Self.refusalSlots.min { seconds(at: $0 + 8) < seconds(at: $1 + 8) } ?? Self.refusals
+        page.storeBytes(of: refused, toByteOffset: slot, as: UInt64.self)
+        page.storeBytes(of: Int64(time(nil)), toByteOffset: slot + 8, as: Int64.self)
     }
 
-    private func moment(at place: Int) -> Int64 { page.load(fromByteOffset: place + 8, as: Int64.self) }
-
     var remembered: Set<UInt64> {
-        let now = Int64(time(nil))
-        var found: Set<UInt64> = []
-        for place in stride(from: Self.refusals, to: Self.size, by: Self.refusalBytes) {
-            let age = now.subtractingReportingOverflow(moment(at: place))
-            if !age.overflow, (0..<Self.memorySeconds).contains(age.partialValue) {
-                found.insert(page.load(fromByteOffset: place, as: UInt64.self))
-            }
-        }
-        return found
+        Set(Self.refusalSlots.filter { isRecent(at: $0 + 8) }.map { page.load(fromByteOffset: $0, as: UInt64.self) })
+    }
+
+    private func seconds(at offset: Int) -> Int64 { page.load(fromByteOffset: offset, as: Int64.self) }
+
+    private func isRecent(at offset: Int) -> Bool {
+        let age = Int64(time(nil)).subtractingReportingOverflow(seconds(at: offset))
+        return !age.overflow && (0..<Self.memorySeconds).contains(age.partialValue)
     }
 
     func forget(where isErased: ([UInt8]) -> Bool) {
@@ -166,18 +163,13 @@ final class ExecutionFile: ExecutionRecorder {
         page.advanced(by: start).initializeMemory(as: UInt8.self, repeating: 0, count: end - start)
     }
 
-    /// Keeps what was found for ten minutes, as the next process may crash before it can tell its peers.
+    /// Keeps what was found for ten minutes, as the next process may crash before it can inform its peers.
     private func keep(_ now: Int) {
         page.advanced(by: Self.half).copyMemory(from: page, byteCount: Self.quarter)
         page.storeBytes(of: Int64(now), toByteOffset: Self.half + Self.counter, as: Int64.self)
     }
 
-    private func readKept(now: Int) -> LastExecution? {
-        let age = Int64(now).subtractingReportingOverflow(
-            page.load(fromByteOffset: Self.half + Self.counter, as: Int64.self))
-        guard !age.overflow, (0..<Self.memorySeconds).contains(age.partialValue) else { return nil }
-        return read(at: Self.half)
-    }
+    private func readKept() -> LastExecution? { isRecent(at: Self.half + Self.counter) ? read(at: Self.half) : nil }
 
     private func read() -> LastExecution? {
         guard let found = read(at: 0) else { return nil }

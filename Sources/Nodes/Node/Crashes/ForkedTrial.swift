@@ -25,7 +25,7 @@ enum ForkedTrial {
         /// Nil for no limit.
         var pieceMilliseconds: UInt64?
         /// The longest wait for a copy.
-        var patienceMilliseconds: Int32 = 10_000
+        var timeoutMilliseconds: Int32 = 10_000
     }
 
     private final class Body {
@@ -49,7 +49,7 @@ enum ForkedTrial {
         guard pipe >= 0 else { return completion(.impossible, errno) }
         withExtendedLifetime(box) {}
         let copy = child
-        BlockingThread.run("rehearsal") {
+        BlockingThread.run("holdfast-trial") {
             var progress = Progress()
             let isEnded = follow(pipe, copy, limits, &progress)
             if !isEnded { kill(copy, SIGKILL) }
@@ -85,7 +85,7 @@ enum ForkedTrial {
                 used = now
                 if let piece = limits.pieceMilliseconds, now > usedAtPiece + piece * 1_000_000 { return false }
                 waited += step
-                if silence >= limits.silenceMilliseconds || waited >= limits.patienceMilliseconds { return false }
+                if silence >= limits.silenceMilliseconds || waited >= limits.timeoutMilliseconds { return false }
                 continue
             }
             let found = read(pipe, &bytes, bytes.count)

@@ -11,8 +11,8 @@ extension KindRuntime {
     /// The runtimes of kinds, with the forms of those that an application can change.
     package static func withForms(_ kinds: [any Entity.Type]) -> [KindRuntime] {
         var runtimes = kinds.map { KindRuntime($0) }
-        for (place, runtime) in runtimes.enumerated() where !runtime.isSteady && !StableName.isReserved(runtime.name) {
-            runtimes[place].form = form(of: runtime.entity)
+        for (index, runtime) in runtimes.enumerated() where !runtime.isSteady && !StableName.isReserved(runtime.name) {
+            runtimes[index].form = form(of: runtime.entity)
         }
         return runtimes
     }

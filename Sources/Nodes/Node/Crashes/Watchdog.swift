@@ -12,10 +12,10 @@ internal import Synchronization
 /// Checks on a thread of its own whether the node's loop makes progress, and ends the process if an application's code
 /// blocks it.
 ///
-/// A process stuck in a query owns its shards and answers nobody. After its end, others take over, and `ExecutionFile` names
-/// the query. The watchdog counts the loop thread's processor time within one execution, because a paused process or an
-/// overloaded machine uses none. Code that waits without using the processor gets more time, counted only while this
-/// thread itself runs on time.
+/// A process stuck in a query owns its shards and answers nobody. After its end, others take over, and `ExecutionFile`
+/// names the query. The watchdog counts the loop thread's processor time within one execution, because a paused process
+/// or an overloaded machine uses none. Code that waits without using the processor gets more time, counted only while
+/// this thread itself runs on time.
 final class Watchdog: Sendable {
     struct Limits: Sendable {
         /// The processor time of one execution.
@@ -33,7 +33,7 @@ final class Watchdog: Sendable {
     /// How long the loop has made no progress, in nanoseconds.
     private let stillness = Atomic<UInt64>(0)
     private let isStopped = Atomic<Bool>(false)
-    private let recorder: Mutex<ExecutionFileAddress?>
+    private let recorder = Mutex<ExecutionFileAddress?>(nil)
     private let logger: Logger
 
     private static let stepMilliseconds: UInt32 = 250
@@ -43,7 +43,6 @@ final class Watchdog: Sendable {
     init(limits: Limits, logger: Logger) {
         self.limits = limits
         self.logger = logger
-        recorder = Mutex(nil)
     }
 
     /// Call it on the loop's thread, before anything is executed.
@@ -66,7 +65,7 @@ final class Watchdog: Sendable {
         var count: UInt64 = 0
         var (started, used): (UInt64, UInt64) = (0, 0)
         var idle: UInt64 = 0
-        var isTold = false
+        var isLogged = false
         var woken = holdfast_monotonic_nanoseconds()
         while !isStopped.load(ordering: .acquiring) {
             holdfast_sleep_milliseconds(Self.stepMilliseconds)
@@ -77,7 +76,7 @@ final class Watchdog: Sendable {
             let (step, current) = recorder.withLock { $0.map { ($0.step, $0.count) } } ?? (0, 0)
             let processor = processorTime
             guard beat == seen, passed < Self.lateNanoseconds else {
-                (seen, count, started, used, idle, isTold) = (beat, current, processor, processor, 0, false)
+                (seen, count, started, used, idle, isLogged) = (beat, current, processor, processor, 0, false)
                 stillness.store(0, ordering: .relaxed)
                 continue
             }
@@ -88,15 +87,15 @@ final class Watchdog: Sendable {
             used = processor
             if step != 0, processor - started >= limits.processor.nanoseconds {
                 holdfast_abort(
-                    "an entity's code has not returned, and has held the node's loop for all of its processor time limit"
+                    "an entity's code has not returned, and has blocked the node's loop for all of its processor time limit"
                 )
             }
             if step != 0, idle >= limits.idle.nanoseconds {
                 holdfast_abort(
-                    "an entity's code has not returned, and holds the node's loop without using the processor")
+                    "an entity's code has not returned, and blocks the node's loop without using the processor")
             }
-            if still >= limits.silence.nanoseconds, !isTold {
-                isTold = true
+            if still >= limits.silence.nanoseconds, !isLogged {
+                isLogged = true
                 logger.error("the node's loop stands still", metadata: ["seconds": "\(still / 1_000_000_000)"])
             }
         }
@@ -109,7 +108,7 @@ final class Watchdog: Sendable {
 }
 
 /// The address of an execution file, which it keeps alive. The watchdog reads the page's first bytes atomically.
-struct ExecutionFileAddress: @unchecked Sendable {
+private struct ExecutionFileAddress: @unchecked Sendable {
     private let recorder: ExecutionFile
     init(_ recorder: ExecutionFile) { self.recorder = recorder }
     var step: UInt8 { holdfast_mark_step(recorder.address) }

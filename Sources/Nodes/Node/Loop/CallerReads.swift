@@ -40,8 +40,7 @@ final class CallerReads {
             let limit = Int(history.limit)
             journal.events(
                 group, entity: history.entity, after: history.after, limit: limit, from: history.from,
-                committed: through,
-                bytesMax: EntityHistory.pageBytesMax, isWanted: ticket.isWanted
+                committed: through, bytesMax: EntityHistory.pageBytesMax, isWanted: ticket.isWanted
             ) { completion($0.map { EventPage.response($0, limit: limit, through: through, as: read.form) }) }
         case .feed(let selection):
             journal.feed(group, selection, through: through, as: read.form, isWanted: ticket.isWanted) {
@@ -75,7 +74,7 @@ final class CallerReads {
     private func checkpoint(of group: GroupID, from offset: UInt64, _ answer: @escaping Completion) {
         if offset > 0, let checkpoint = kept?.checkpoint, kept?.group == group {
             kept?.until = clock.now + Self.keepingTime
-            // Not at once: a turn inside the current one would drop that one's remaining outputs.
+            // Deferred: a turn inside the current one would drop that one's remaining outputs.
             return loop.execute { answer(.success(Self.part(of: checkpoint, from: offset))) }
         }
         let bound = NIOLoopBound(self, eventLoop: loop)
@@ -101,6 +100,7 @@ final class CallerReads {
                 bytes: Array(checkpoint.bytes[start..<end])
             ).encoded())
     }
+
     private static func response(_ page: Result<EntityPage, ConditionError>) -> Response {
         switch page {
         case .success(let page): .json(page)
@@ -125,7 +125,7 @@ extension EventPage {
                 revision: event.revision, index: event.index, term: event.term, event: JSONText(checked: event.event),
                 version: event.version,
                 requestID: event.request?.key, caller: event.caller, recordedAt: event.recordedAt.milliseconds)
-            // One that cannot be read is shown as it is.
+            // An event that cannot be upcast is shown as stored.
             if let form, event.version < form.version, let parts = try? form.read(event.event, of: event.version),
                 parts != [event.event]
             {

@@ -29,8 +29,6 @@ internal import NIOCore
 public struct EffectHandlers: Sendable {
     typealias Handler = @Sendable (_ payload: [UInt8], _ run: EffectCall) async throws -> Void
     var handlers: [String: @Sendable (_ payload: [UInt8], _ run: EffectCall, _ node: Node) async throws -> Void] = [:]
-    /// Set in the copy that a node's loop has, until the node closes.
-    var node: Node?
 
     /// Creates an empty set.
     public init() {}
@@ -122,16 +120,16 @@ enum EffectAttempt {
 }
 
 extension NodeLoop {
-    /// Has an effect done beside the loop, and tells the engine what came of it.
+    /// Runs an effect's handler off the loop, and reports the result to the engine.
     func perform(_ run: EngineOutputs.EffectRun) {
         let bound = NIOLoopBound(self, eventLoop: loop)
         guard let handler = effects.handlers[run.effect] else {
-            // Not at once: the engine is handing out its turn.
+            // Deferred, as the outputs of the current turn are still being performed.
             return loop.assumeIsolated().execute { [self] in
                 effectEnded(run, .failed("this node's program has no handler “\(run.effect)”"))
             }
         }
-        let attempt: EffectHandlers.Handler = { [node = effects.node] payload, call in
+        let attempt: EffectHandlers.Handler = { [node] payload, call in
             // The loop runs for a moment before its node exists.
             guard let node else { throw EffectFailure.later(.milliseconds(100)) }
             try await handler(payload, call, node)

@@ -28,7 +28,7 @@ final class NodeLoop {
     private var isProceedingSoon = false
     /// New requests are accepted until then.
     private var turnEnd = Instant.zero
-    private var turnQuestions: UInt8 = 0
+    private var turnChecks: UInt8 = 0
     /// A turn's length after a tick; normally the next tick comes earlier.
     private static let turnMax = Span.milliseconds(100)
     /// How long waiting requests are handled before peers, the disk and ticks have their turn.
@@ -49,17 +49,23 @@ final class NodeLoop {
     private(set) var hasStopped = false
     private var leadershipsLogged: (gained: UInt64, lost: UInt64) = (0, 0)
 
-    /// Called once, when the node cannot go on.
-    var onFault: (NodeError) -> Void = { _ in }
-    /// Called once, when the node takes part in its cluster.
-    var onReady: (() -> Void)?
+    /// Opens when the node takes part in its cluster.
+    private let ready: Latch
+    private var isReady = false
+    /// Fails when the node cannot continue.
+    private let ended: Latch
 
     let watchdog: Watchdog
     /// Performs the effects that entities ask for.
     var effects = EffectHandlers()
+    /// For the handlers of effects; set until the node closes.
+    var node: Node?
 
-    init(loop: any EventLoop, engine: Engine, journal: Journal, logger: Logger, watchdog: Watchdog) {
-        self.watchdog = watchdog
+    init(
+        loop: any EventLoop, engine: Engine, journal: Journal, logger: Logger, watchdog: Watchdog, ready: Latch,
+        ended: Latch
+    ) {
+        (self.watchdog, self.ready, self.ended) = (watchdog, ready, ended)
         self.loop = loop
         self.engine = engine
         self.journal = journal
@@ -70,13 +76,12 @@ final class NodeLoop {
         // Runs for each request, so the clock is read only every fourth time. `unowned(unsafe)`, as the loop owns the
         // engine, and nothing else steps it.
         engine.isTurnOver = { [unowned(unsafe) self] in
-            turnQuestions &+= 1
-            return turnQuestions & 3 == 0 && clock.now > turnEnd
+            turnChecks &+= 1
+            return turnChecks & 3 == 0 && clock.now > turnEnd
         }
     }
 
-    func start(transport: Transport, tickInterval: Span) {
-        self.transport = transport
+    func start(tickInterval: Span) {
         let bound = NIOLoopBound(self, eventLoop: loop)
         ticker = loop.scheduleRepeatedTask(
             initialDelay: .zero, delay: .nanoseconds(tickInterval.nanoseconds)
@@ -106,14 +111,9 @@ final class NodeLoop {
         flush()
         logLeaderships()
         reads.tick()
-        if let onReady {
-            if engine.isReady {
-                self.onReady = nil
-                onReady()
-            } else {
-                askSeeds()
-            }
-        }
+        guard !isReady else { return }
+        isReady = engine.isReady
+        if isReady { ready.open() } else { askSeeds() }
     }
 
     private func askSeeds() {
@@ -166,15 +166,10 @@ final class NodeLoop {
     // MARK: Outputs
 
     private func perform() {
-        if let fault = outputs.fault {
-            stop()
-            return onFault(NodeError(fault))
-        }
+        if let fault = outputs.fault { return fail(NodeError(fault)) }
         if let batch = outputs.batch { write(batch) }
         if let peers = outputs.peers { connect(to: peers) }
-        for frame in outputs.frames {
-            send(frame)
-        }
+        for frame in outputs.frames { send(frame) }
         for frame in outputs.clientFrames {
             _ = transport.send(frame.bytes, toClient: ConnectionID(rawValue: frame.to.rawValue))
         }
@@ -201,8 +196,8 @@ final class NodeLoop {
     /// and dropping that one would delay a new member's first entries. So short bulk frames use the main stream until
     /// the bulk stream is up, which delays no heartbeat.
     private func send(_ frame: EngineOutputs.PeerFrame) {
-        let isTaken = transport.send(frame.bytes, to: frame.to, bulk: frame.isBulk)
-        guard !isTaken, frame.isBulk, frame.bytes.count <= Self.detourBytesMax, !transport.hasBulkStream(to: frame.to)
+        let isSent = transport.send(frame.bytes, to: frame.to, bulk: frame.isBulk)
+        guard !isSent, frame.isBulk, frame.bytes.count <= Self.detourBytesMax, !transport.hasBulkStream(to: frame.to)
         else {
             return
         }
@@ -211,8 +206,7 @@ final class NodeLoop {
 
     private static let detourBytesMax = 64 << 10
 
-    /// Passes what the journal has read or written to the engine, in a turn of its own. A journal that failed ends the
-    /// node.
+    /// A completion that passes a result to the engine, in a turn of its own. A journal error ends the node.
     private func inTurn<Value>(
         _ body: @escaping (Engine, Value) -> Void
     ) -> @Sendable (Result<Value, JournalError>) -> Void {
@@ -221,17 +215,20 @@ final class NodeLoop {
             let (node, body) = bound.value
             guard !node.hasStopped else { return }
             switch result {
-            case .success(let value):
-                node.turn { body($0, value) }
+            case .success(let value): node.turn { body($0, value) }
             case .failure(let error): node.failed(error)
             }
         }
     }
 
     private func failed(_ error: JournalError) {
-        guard !hasStopped else { return }
+        if !hasStopped { fail(NodeError(error)) }
+    }
+
+    private func fail(_ error: NodeError) {
         stop()
-        onFault(NodeError(error))
+        ready.open(.failure(error))
+        ended.open(.failure(error))
     }
 
     private func write(_ batch: WriteBatch) {
@@ -317,10 +314,8 @@ final class NodeLoop {
     }
 
     private func connect(to peers: [EngineOutputs.PeerAddress]) {
-        var known: [PeerEndpoint] = []
-        for peer in peers {
-            guard let address = try? NetworkAddress(parsing: peer.address) else { continue }
-            known.append(PeerEndpoint(node: peer.node, address: address))
+        let known = peers.compactMap { peer in
+            (try? NetworkAddress(parsing: peer.address)).map { PeerEndpoint(node: peer.node, address: $0) }
         }
         transport.identity.lineage = engine.lineage
         transport.setPeers(known)
@@ -371,13 +366,13 @@ extension NodeLoop: CallCarrier {
     }
 
     /// The engine knows the owners itself.
-    func noteTrouble(_ correlation: UInt64) {}
+    func attemptFailed(_ correlation: UInt64) {}
 }
 
 extension NodeLoop: TransportDelegate {
     func admit(_ hello: Hello) -> Admission {
         let isPeer = hello.role == .peerMain || hello.role == .peerBulk
-        // Before the version: a node of release 0.2 that a recovery gave up stops only if it hears that.
+        // Before the version: a node of release 0.2 that a recovery gave up stops only on this rejection.
         if isPeer, hello.identity.node.map(engine.lineage.contains) ?? false, let rejection = meet(hello.identity) {
             return .reject(rejection)
         }
@@ -393,7 +388,7 @@ extension NodeLoop: TransportDelegate {
         }
         guard isPeer else { return .welcome }
         guard let node = hello.identity.node, node != engine.node else {
-            return .reject(Rejection(.malformed, "a node of the cluster must say which one it is"))
+            return .reject(Rejection(.malformed, "a node of the cluster must send its own node id"))
         }
         if let rejection = meet(hello.identity) { return .reject(rejection) }
         return .welcome
@@ -412,7 +407,7 @@ extension NodeLoop: TransportDelegate {
         case .lost:
             return Rejection(
                 .notMember,
-                "the cluster was recovered without node \(node). Its folder may hold entries that the cluster lost: "
+                "the cluster was recovered without node \(node). Its folder may contain entries that the cluster lost: "
                     + "`holdfast journal export` reads them. Start it with an empty folder to join again")
         case .otherLineage:
             return Rejection(
@@ -471,8 +466,7 @@ extension NodeLoop: TransportDelegate {
         // committed entry of the directory has removed this node forever. A node of another cluster may have got a dead
         // member's address.
         guard [.staleStart, .otherFile, .notMember].contains(rejection.code) else { return }
-        stop()
-        onFault(
+        fail(
             NodeError(
                 rejection.code == .notMember ? .removed : .refused,
                 "node \(peer.node) at \(peer.address) refuses this node: \(rejection.message)"))

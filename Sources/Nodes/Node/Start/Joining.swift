@@ -9,17 +9,75 @@ internal import HoldfastTransport
 internal import Logging
 internal import NIOCore
 
-/// A blank node's way into a cluster: it asks its seeds until one passes its request on to the directory.
-///
-/// It never founds a cluster, however long it has to wait (hazard two-clusters).
+/// Finds a starting node's cluster: the one in its journal, the one of its seeds, or a new one.
 struct Joiner: Sendable {
     let configuration: NodeConfiguration
     let seeds: [NetworkAddress]
     let network: TransportSettings
     let loop: any EventLoop
+    let identity: FileIdentity
+    let advertised: String
 
-    func join(identity: FileIdentity, advertised: String) async throws -> ClusterMap {
-        let wish = try wish(identity, advertised)
+    var otherSeeds: [NetworkAddress] { seeds.filter { $0.description != advertised } }
+
+    func findCluster(listeningOn address: NetworkAddress) async throws -> NodeStarter.Membership {
+        if let cluster = identity.cluster, let node = identity.node {
+            return .known(cluster: cluster, node: node, met: try await checkSeeds(belongTo: cluster))
+        }
+        guard !seeds.isEmpty else { return .founder(cluster: UniqueID.random()) }
+        let blank = try await loop.flatSubmit {
+            let own = Identity(
+                cluster: nil, node: nil, file: identity.file, starts: identity.starts, address: advertised)
+            let listener = BlankListener(own, network, loop: loop, configuration.logger)
+            let bound = NIOLoopBound(listener, eventLoop: loop)
+            return listener.transport.listen(on: address).map { _ in bound }
+        }.get()
+        let result: Result<NodeStarter.Membership, any Error>
+        do { result = .success(try await foundOrJoin(blank)) } catch { result = .failure(error) }
+        // Frees the port for the node.
+        try? await loop.flatSubmit { blank.value.transport.close() }.get()
+        return try result.get()
+    }
+
+    private func foundOrJoin(_ blank: NIOLoopBound<BlankListener>) async throws -> NodeStarter.Membership {
+        if configuration.foundsAsFirstSeed, let cluster = try await clusterToFound(blank) {
+            return .founder(cluster: cluster)
+        }
+        let map = try await join()
+        guard let member = map.members.first(where: { $0.file == identity.file }) else {
+            throw NodeError(.join, "the cluster accepted this node, but does not list it; try again")
+        }
+        return .joined(map, node: member.id)
+    }
+
+    /// A node with data finds its cluster without seeds, and does not wait for them. But a seed of another cluster
+    /// means that folder and command line do not match.
+    private func checkSeeds(belongTo cluster: UniqueID) async throws -> [Identity] {
+        let answers = try await probe(otherSeeds)
+        for (seed, answer) in zip(otherSeeds, answers) {
+            // A node without a number has not founded its cluster yet.
+            guard let answer, answer.node != nil, let other = answer.cluster, other != cluster else { continue }
+            throw NodeError(
+                .refused,
+                "the folder \(configuration.dataDirectory) belongs to cluster \(cluster), and the seed \(seed) is a node of "
+                    + "another cluster, \(other). Start the node without that seed, or with the folder of a node of that cluster"
+            )
+        }
+        return answers.compactMap { $0 }
+    }
+
+    private func probe(_ seeds: [NetworkAddress]) async throws -> [Identity?] {
+        try await EventLoopFuture.whenAllSucceed(
+            seeds.map { SeedProbe.ask($0, network, on: loop, configuration.logger) }, on: loop
+        ).get()
+    }
+
+    // MARK: Joining
+
+    /// Asks the seeds until one passes the request on to the directory. Never founds a cluster, however long it has to
+    /// wait (hazard two-clusters).
+    private func join() async throws -> ClusterMap {
+        let request = try joinRequest()
         let clock = ContinuousClock()
         let end = clock.now + configuration.joinTimeout
         var last = "none answered"
@@ -28,15 +86,13 @@ struct Joiner: Sendable {
             do {
                 let cluster = try await Cluster.connect(
                     to: seeds, timeout: .seconds(3), network, logger: configuration.logger)
-                let answer = await ask(cluster, wish)
+                let response = await cluster.perform(request, timeout: .seconds(10))
                 await cluster.close()
-                switch answer {
-                case .success(let map): return map
                 // Retrying would not help.
-                case .failure(let refusal) where refusal.outcome == .invalid:
+                if case .failed(let refusal) = response, refusal.outcome == .invalid {
                     throw NodeError(refusal.failure.code.refusal, refusal.failure.message)
-                case .failure(let failure): last = failure.failure.message
                 }
+                return try response.decoded()
             } catch let error as Failure {
                 last = error.message
             }
@@ -51,7 +107,7 @@ struct Joiner: Sendable {
         throw NodeError(.join, "could not join a cluster through \(list): \(last)")
     }
 
-    private func wish(_ identity: FileIdentity, _ advertised: String) throws -> Request {
+    private func joinRequest() throws -> Request {
         let address: NodeAddress
         do throws(DirectoryRefusal) { address = try NodeAddress(advertised) } catch {
             throw NodeError(error.code, error.message)
@@ -62,52 +118,30 @@ struct Joiner: Sendable {
         return .cluster(.directory(try JSON.encode(command)))
     }
 
-    private func ask(_ cluster: Cluster, _ wish: Request) async -> Result<ClusterMap, RequestFailure> {
-        switch await cluster.perform(wish, timeout: .seconds(10)) {
-        case .document(let body):
-            guard let map = try? JSON.decode(ClusterMap.self, from: body) else { break }
-            return .success(map)
-        case .failed(let failure): return .failure(failure)
-        case .committed, .answered, .refused: break
-        }
-        return .failure(RequestFailure(.notCommitted, .unreadableReply, "the node answered something else"))
-    }
-}
+    // MARK: Founding
 
-/// Whether the node that its own seed list names first may found the cluster.
-///
-/// It may when all other seeds answer and are blank: then there is no cluster that it could have forgotten. A node that
-/// lost its disk finds seeds that have a cluster, or that do not answer, and founds none (hazard two-clusters).
-///
-/// Seed lists may differ, so that several nodes are first. Each announces that it is about to found a cluster, then
-/// looks for such announcements again; of two nodes at least one sees the other and gives way.
-struct FirstSeed: Sendable {
-    let configuration: NodeConfiguration
-    let seeds: [NetworkAddress]
-    let network: TransportSettings
-    let loop: any EventLoop
-    /// This node's listener in the meantime.
-    let blank: NIOLoopBound<BlankListener>
-
-    /// Waits until all other seeds have answered, or until one has a cluster.
+    /// Decides whether a node that is first in its own seed list may found the cluster.
+    ///
+    /// It may when all other seeds answer and are blank: then there is no cluster that it could have forgotten. A node
+    /// that lost its disk finds seeds that have a cluster or are silent, and founds none (hazard two-clusters).
     /// - Returns: the cluster that this node founds; nil if it must join one.
-    /// - Throws: `.join` if that does not happen in time.
-    func clusterToFound(own: UniqueID, advertised: String) async throws -> UniqueID? {
+    /// - Throws: `.join` if that is still undecided after `joinTimeout`.
+    private func clusterToFound(_ listener: NIOLoopBound<BlankListener>) async throws -> UniqueID? {
         let cluster = UniqueID.random()
         let clock = ContinuousClock()
         let end = clock.now + configuration.joinTimeout
         var missing: [String] = []
         var isFirst = true
         repeat {
-            let answers = try await ask(seeds)
+            let answers = try await probe(seeds)
             if answers.contains(where: { $0?.node != nil }) { return nil }
             // A node may be listed under another address than its own, so compare the files.
-            if let first = answers[0], first.file != own { return nil }
+            if let first = answers[0], first.file != identity.file { return nil }
             if answers[0] != nil || seeds[0].description == advertised {
                 // Two addresses may belong to one node.
                 let others = answers.dropFirst()
-                let blank = Set(others.compactMap { $0?.cluster == nil ? $0?.file : nil }).subtracting([own])
-                if blank.count == others.count, try await claim(cluster) { return cluster }
+                let blank = Set(others.compactMap { $0?.cluster == nil ? $0?.file : nil }).subtracting([identity.file])
+                if blank.count == others.count, try await claim(cluster, listener) { return cluster }
             }
             missing = zip(seeds, answers).compactMap {
                 $1 == nil && $0.description != advertised ? $0.description : nil
@@ -129,24 +163,21 @@ struct FirstSeed: Sendable {
                     + "all of them run; one that was there before has to be reached through one of them")
     }
 
-    private func claim(_ cluster: UniqueID) async throws -> Bool {
-        try await BlankListener.claim(cluster, blank, loop: loop)
-        if try await ask(Array(seeds.dropFirst())).allSatisfy({ $0.map { $0.cluster == nil } ?? false }) { return true }
-        try await BlankListener.claim(nil, blank, loop: loop)
+    /// Seed lists may differ, so that several nodes are first. Each announces its cluster in its handshakes, then
+    /// probes the others again; of two nodes at least one sees the other and gives way.
+    private func claim(_ cluster: UniqueID, _ listener: NIOLoopBound<BlankListener>) async throws -> Bool {
+        try await loop.submit { listener.value.transport.identity.cluster = cluster }.get()
+        let answers = try await probe(Array(seeds.dropFirst()))
+        if answers.allSatisfy({ $0.map { $0.cluster == nil } ?? false }) { return true }
+        try await loop.submit { listener.value.transport.identity.cluster = nil }.get()
         return false
-    }
-
-    private func ask(_ seeds: [NetworkAddress]) async throws -> [Identity?] {
-        try await EventLoopFuture.whenAllSucceed(
-            seeds.map { SeedProbe.ask($0, network, on: loop, configuration.logger) }, on: loop
-        ).get()
     }
 }
 
 /// Asks an address which node listens there, by a handshake only.
 enum SeedProbe {
     /// Short, as a node with data does not need its seeds.
-    private static let patience = Span.milliseconds(300)
+    private static let timeout = Span.milliseconds(300)
 
     /// The node that answered; nil if there was none.
     static func ask(
@@ -155,8 +186,8 @@ enum SeedProbe {
         let promise = loop.makePromise(of: Identity?.self)
         loop.execute {
             var settings = network
-            settings.connectTimeout = patience
-            settings.handshakeTimeout = patience
+            settings.connectTimeout = timeout
+            settings.handshakeTimeout = timeout
             let connection = ClientConnection(
                 to: seed, hello: Hello(role: .client, identity: .client(of: nil)), loop: loop, settings: settings,
                 logger: logger)
@@ -172,36 +203,14 @@ enum SeedProbe {
     }
 }
 
-/// Listens for a node that has no cluster yet: its handshake says that it is blank, and requests are not answered.
+/// Listens for a node that has no cluster yet: its handshake shows that it is blank, and requests are not answered.
 ///
 /// It lets a founder distinguish blank seeds from dead ones.
-final class BlankListener: TransportDelegate {
-    private var transport: Transport!
+private final class BlankListener: TransportDelegate {
+    private(set) var transport: Transport!
 
-    private init() {}
-
-    static func start(
-        on address: NetworkAddress, as identity: Identity, _ network: TransportSettings, loop: any EventLoop,
-        _ logger: Logger
-    ) async throws -> NIOLoopBound<BlankListener> {
-        try await loop.flatSubmit {
-            let listener = BlankListener()
-            listener.transport = Transport(
-                loop: loop, identity: identity, settings: network, delegate: listener, logger: logger)
-            let bound = NIOLoopBound(listener, eventLoop: loop)
-            return listener.transport.listen(on: address).map { _ in bound }
-        }.get()
-    }
-
-    /// The port is free on return.
-    static func end(_ listener: NIOLoopBound<BlankListener>, loop: any EventLoop) async {
-        try? await loop.flatSubmit { listener.value.transport.close() }.get()
-    }
-
-    /// Announces that this node is about to found `cluster`, or, with nil, that it is not. Others see it in their next
-    /// handshake.
-    static func claim(_ cluster: UniqueID?, _ listener: NIOLoopBound<BlankListener>, loop: any EventLoop) async throws {
-        try await loop.submit { listener.value.transport.identity.cluster = cluster }.get()
+    init(_ identity: Identity, _ network: TransportSettings, loop: any EventLoop, _ logger: Logger) {
+        transport = Transport(loop: loop, identity: identity, settings: network, delegate: self, logger: logger)
     }
 
     func admit(_ hello: Hello) -> Admission {
