@@ -15,7 +15,7 @@ final class PostgreSQLConnection: @unchecked Sendable {
     /// Connects, and makes `schema` the default for table names.
     ///
     /// - Parameters:
-    ///   - address: as libpq takes it: `postgresql://HOST/DATABASE`, or `host=… dbname=…`. What it leaves out comes from
+    ///   - address: in libpq's format: `postgresql://HOST/DATABASE`, or `host=… dbname=…`. What it leaves out comes from
     ///     the environment (`PGHOST`, …), or has defaults that notice a lost server.
     ///   - isWriter: whether it writes the rows, and so turns off the server's time limits.
     static func open(_ address: String, schema: String, isWriter: Bool = false) async throws -> PostgreSQLConnection {

@@ -97,7 +97,7 @@ extension ErasedID {
 public final class PostgreSQLReadModel: Service {
     fileprivate let name: String
     private let reader: SchemaReader
-    private let keeper: ModelKeeper<SchemaHome>
+    private let writer: ReadModelWriter<SchemaStorage>
 
     /// Creates a read model in the database at `address`.
     ///
@@ -113,13 +113,13 @@ public final class PostgreSQLReadModel: Service {
         _ = try LibPQ.shared.get()
         name = projection.name
         reader = SchemaReader(schema: projection.name, address: address)
-        keeper = ModelKeeper(
-            SchemaHome(address: address, projection: projection), name: projection.name, version: projection.version,
+        writer = ReadModelWriter(
+            SchemaStorage(address: address, projection: projection), name: projection.name, version: projection.version,
             sources: projection.sources, cluster: cluster, logger: logger)
     }
 
     /// Updates the rows until the task is cancelled or its service group shuts down. Logs problems and tries again.
-    public func run() async throws { try await keeper.run() }
+    public func run() async throws { try await writer.run() }
 
     /// Reads in a separate transaction, concurrently with the writer.
     /// - Throws: ``PostgreSQLError``, and what `body` throws.
@@ -133,7 +133,7 @@ public final class PostgreSQLReadModel: Service {
     ///
     /// - Throws: `.timedOut`; `.malformed` for a receipt of a kind that the projection does not follow.
     public func wait<Reply>(for receipt: Receipt<Reply>, timeout: Duration = .seconds(10)) async throws {
-        try await keeper.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
+        try await writer.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
     }
 }
 
@@ -168,20 +168,20 @@ public struct PostgreSQLReadModels: ReadModelSet {
         try projections.map { try PostgreSQLReadModel($0, in: address, of: node, logger: node.logger) }
     }
 
-    /// The state of each read model, from its schema, whichever process writes it.
+    /// The status of each read model, from its schema, whichever process writes it.
     public func standings() async throws -> [ReadModelStanding] {
-        var states: [ReadModelStanding] = []
+        var all: [ReadModelStanding] = []
         for projection in projections {
-            var state = ReadModelStanding(
+            var status = ReadModelStanding(
                 name: projection.name, path: "schema \(projection.name)", kinds: projection.sources.map(\.kind))
             do {
-                state = try await reader(projection.name).read { [state] in try $0.complete(state) }
+                status = try await reader(projection.name).read { [status] in try $0.status(from: status) }
             } catch let error as PostgreSQLError where error.code == PostgreSQLError.noSuchTable {
                 // The schema does not exist yet.
-            } catch { state.problem = "\(error)" }
-            states.append(state)
+            } catch { status.problem = "\(error)" }
+            all.append(status)
         }
-        return states
+        return all
     }
 
     /// Makes the process that writes a read model rebuild its rows. The old ones stay until then.

@@ -19,25 +19,16 @@ struct SchemaStore: RowStore {
         _ schema: String, at address: String, for projection: PostgreSQLProjection, isExclusive: Bool
     ) async throws -> SchemaStore? {
         let connection = try await PostgreSQLConnection.open(address, schema: schema, isWriter: true)
-        do {
-            let made: (build: String, version: Int)? = try await connection.run { database in
-                // The lock belongs to this connection and ends with it.
-                if isExclusive,
-                    !(try database.isTrue("SELECT pg_try_advisory_lock(hashtextextended($1, 0))", "holdfast \(schema)"))
-                {
-                    return nil
-                }
-                return try database.transact { try make(schema, for: projection, in: $0) }
-            }
-            if let made {
-                return SchemaStore(schema: schema, connection: connection, build: made.build, version: made.version)
-            }
-        } catch {
-            connection.close()
-            throw error
+        var store: SchemaStore?
+        defer { if store == nil { connection.close() } }
+        store = try await connection.run { database -> SchemaStore? in
+            // The lock belongs to this connection and ends with it.
+            let lock = "SELECT pg_try_advisory_lock(hashtextextended($1, 0))"
+            if isExclusive, try !database.isTrue(lock, "holdfast \(schema)") { return nil }
+            let (build, version) = try database.transact { try make(schema, for: projection, in: $0) }
+            return SchemaStore(schema: schema, connection: connection, build: build, version: version)
         }
-        connection.close()
-        return nil
+        return store
     }
 
     private static func make(
@@ -60,7 +51,7 @@ struct SchemaStore: RowStore {
 
     // MARK: Writing
 
-    var place: StoreLocation { StoreLocation(schema: schema) }
+    var location: StoreLocation { StoreLocation(schema: schema) }
 
     func run<Value: Sendable>(_ body: @escaping @Sendable (PostgreSQLDatabase) throws -> Value) async throws -> Value {
         try await connection.run(body)
@@ -72,11 +63,11 @@ struct SchemaStore: RowStore {
 
     func begin(_ item: FeedItem, in database: PostgreSQLDatabase) { database.begin(item) }
 
-    func isMine(_ error: any Error) -> Bool {
+    func isStoreError(_ error: any Error) -> Bool {
         error is CancellationError || (error as? PostgreSQLError)?.isOfServer ?? false
     }
 
-    func isInPlace() async throws -> Bool {
+    func isCurrent() async throws -> Bool {
         do {
             return try await connection.run { try $0.isTrue("SELECT build = $1 FROM holdfast_model", build) }
         } catch let error as PostgreSQLError
@@ -151,18 +142,18 @@ struct SchemaStore: RowStore {
 }
 
 /// Connects a read model to its schema.
-struct SchemaHome: RowHome {
+struct SchemaStorage: RowStorage {
     let address: String
     let projection: PostgreSQLProjection
 
-    var place: StoreLocation { StoreLocation(schema: projection.name) }
+    var location: StoreLocation { StoreLocation(schema: projection.name) }
     private var newSchema: String { projection.name + "__rebuild" }
 
     func open() async throws -> SchemaStore? {
         try await SchemaStore.open(projection.name, at: address, for: projection, isExclusive: true)
     }
 
-    func openAnew() async throws -> SchemaStore {
+    func openForRebuild() async throws -> SchemaStore {
         let connection = try await PostgreSQLConnection.open(address, schema: projection.name, isWriter: true)
         defer { connection.close() }
         // Checked before the rebuild, which may take long.
@@ -174,7 +165,7 @@ struct SchemaHome: RowHome {
         return store
     }
 
-    func removeNew() async throws {
+    func removeRebuild() async throws {
         let connection = try await PostgreSQLConnection.open(address, schema: projection.name, isWriter: true)
         defer { connection.close() }
         try await dropNew(by: connection)
@@ -187,15 +178,11 @@ struct SchemaHome: RowHome {
 
 extension PostgreSQLDatabase {
     /// The first column of the first row as a Boolean; false if there is no row.
-    func isTrue(_ sql: String, _ value: (any PostgreSQLValue)? = nil) throws -> Bool {
-        let sql = "SELECT (\(sql)) AS answer"
-        let row = try value == nil ? rows(sql).first : rows(sql, value).first
-        return row?["answer"] ?? false
+    fileprivate func isTrue(_ sql: String, _ value: String) throws -> Bool {
+        try rows("SELECT (\(sql)) AS answer", value).first?["answer"] ?? false
     }
 }
 
 extension StoreLocation {
-    init(schema: String) {
-        self.init(key: "schema", name: schema, removal: "drop the schema \(schema)")
-    }
+    fileprivate init(schema: String) { self.init(key: "schema", name: schema, removal: "drop the schema \(schema)") }
 }

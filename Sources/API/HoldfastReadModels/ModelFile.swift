@@ -24,27 +24,22 @@ struct ModelFile: RowStore {
         configuration.label = "holdfast.\(projection.name)"
         writer = try DatabaseQueue(path: path, configuration: configuration)
         self.path = path
-        (build, version) = try writer.writeWithoutTransaction { database in
-            var made = ("", 0)
-            try database.inTransaction(.immediate) {
-                if try !database.tableExists("holdfast_model") {
-                    guard try Int.fetchOne(database, sql: "SELECT count(*) FROM sqlite_schema") == 0 else {
-                        throw ModelFault.foreign(path)
-                    }
-                    try database.createModelTables(
-                        name: projection.name, version: projection.version, build: UUID().uuidString)
-                    try projection.makeTables(database)
+        (build, version) = try writer.write { database -> (build: String, version: Int) in
+            if try !database.tableExists("holdfast_model") {
+                guard try Int.fetchOne(database, sql: "SELECT count(*) FROM sqlite_schema") == 0 else {
+                    throw ModelFault.foreign(path)
                 }
-                guard let model = try database.model() else { throw ModelFault.foreign(path) }
-                made = model
-                return .commit
+                try database.createModelTables(
+                    name: projection.name, version: projection.version, build: UUID().uuidString)
+                try projection.makeTables(database)
             }
-            return made
+            guard let model = try database.model() else { throw ModelFault.foreign(path) }
+            return model
         }
         identity = FileIdentity(path)
     }
 
-    func isInPlace() -> Bool { identity != nil && FileIdentity(path) == identity }
+    func isCurrent() -> Bool { identity != nil && FileIdentity(path) == identity }
 
     func replace(with other: ModelFile) async throws -> Bool {
         try await writer.writeWithoutTransaction { database in
@@ -55,12 +50,7 @@ struct ModelFile: RowStore {
 
     func close() { try? writer.close() }
 
-    /// Deletes a database with its write-ahead log.
-    static func remove(_ path: String) {
-        for suffix in ["", "-wal", "-shm"] { try? FileManager.default.removeItem(atPath: path + suffix) }
-    }
-
-    var place: StoreLocation { StoreLocation(key: "path", name: path, removal: "delete \(path)") }
+    var location: StoreLocation { StoreLocation(path: path) }
 
     func run<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
         try await writer.writeWithoutTransaction(body)
@@ -75,13 +65,13 @@ struct ModelFile: RowStore {
         }
     }
 
-    func isMine(_ error: any Error) -> Bool {
+    func isStoreError(_ error: any Error) -> Bool {
         if error is CancellationError { return true }
         guard let error = error as? DatabaseError else { return false }
         return switch error.resultCode {
         case .SQLITE_PERM, .SQLITE_ABORT, .SQLITE_BUSY, .SQLITE_LOCKED, .SQLITE_NOMEM, .SQLITE_READONLY,
-            .SQLITE_INTERRUPT, .SQLITE_IOERR,
-            .SQLITE_CORRUPT, .SQLITE_FULL, .SQLITE_CANTOPEN, .SQLITE_PROTOCOL, .SQLITE_NOTADB:
+            .SQLITE_INTERRUPT, .SQLITE_IOERR, .SQLITE_CORRUPT, .SQLITE_FULL, .SQLITE_CANTOPEN, .SQLITE_PROTOCOL,
+            .SQLITE_NOTADB:
             true
         default: false
         }
@@ -97,11 +87,11 @@ extension Database: ModelTables {
 }
 
 /// The folder of an SQLite read model's file.
-struct ModelFolder: RowHome {
+struct ModelFolder: RowStorage {
     let path: String
     let projection: Projection
 
-    var place: StoreLocation { StoreLocation(key: "path", name: path, removal: "delete \(path)") }
+    var location: StoreLocation { StoreLocation(path: path) }
     private var newPath: String { "\(path).rebuild" }
 
     func open() throws -> ModelFile? {
@@ -109,16 +99,22 @@ struct ModelFolder: RowHome {
         do { try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true) } catch {
             throw ModelFault.notMade(folder, error.localizedDescription)
         }
-        guard let lock = try WriterLock.take("\(path).lock") else { return nil }
+        guard let lock = try WriterLock.acquire("\(path).lock") else { return nil }
         return try ModelFile(path, for: projection, lock: lock)
     }
 
-    func openAnew() throws -> ModelFile {
-        removeNew()
+    func openForRebuild() throws -> ModelFile {
+        removeRebuild()
         return try ModelFile(newPath, for: projection)
     }
 
-    func removeNew() { ModelFile.remove(newPath) }
+    func removeRebuild() {
+        for suffix in ["", "-wal", "-shm"] { try? FileManager.default.removeItem(atPath: newPath + suffix) }
+    }
+}
+
+extension StoreLocation {
+    fileprivate init(path: String) { self.init(key: "path", name: path, removal: "delete \(path)") }
 }
 
 /// Distinguishes a file from a later one with the same name.
@@ -148,7 +144,7 @@ final class WriterLock: Sendable {
     /// Takes the lock, and writes this process's id into its file, for operators.
     /// - Returns: nil while another writer has it.
     /// - Throws: if the file cannot be created.
-    static func take(_ path: String) throws -> WriterLock? {
+    static func acquire(_ path: String) throws -> WriterLock? {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else { throw ModelFault.notMade(path, String(cString: strerror(errno))) }
         let lock = WriterLock(descriptor)

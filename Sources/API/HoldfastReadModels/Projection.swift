@@ -50,7 +50,6 @@ public struct Projection: Sendable {
         projection.sources.append(RowSource(E.self, erased: erased, apply: apply))
         return projection
     }
-
 }
 
 extension ErasedID {

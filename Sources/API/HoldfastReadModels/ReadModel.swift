@@ -24,7 +24,7 @@ public final class ReadModel: Service {
     /// The path of the SQLite file.
     public let path: String
     fileprivate let name: String
-    private let keeper: ModelKeeper<ModelFolder>
+    private let writer: ReadModelWriter<ModelFolder>
     private let reader = Mutex<(queue: DatabaseQueue, identity: FileIdentity)?>(nil)
 
     /// A read model in `folder`, which is created if missing.
@@ -36,14 +36,14 @@ public final class ReadModel: Service {
         if let flaw = RowSource.flaw(of: projection.name, projection.sources) { throw Failure(.malformed, flaw) }
         name = projection.name
         path = "\(folder)/\(projection.name).db"
-        keeper = ModelKeeper(
+        writer = ReadModelWriter(
             ModelFolder(path: path, projection: projection), name: projection.name, version: projection.version,
             sources: projection.sources, cluster: cluster, logger: logger)
     }
 
     /// Keeps the rows up to date until the task is cancelled or its service group shuts down. Errors are logged and
     /// retried.
-    public func run() async throws { try await keeper.run() }
+    public func run() async throws { try await writer.run() }
 
     /// Reads from the file, also while another process writes it.
     /// - Throws: `.unavailable` if there is no file yet; errors of SQLite and of `body`.
@@ -72,7 +72,7 @@ public final class ReadModel: Service {
     ///
     /// - Throws: `.timedOut`; `.malformed` for a receipt of a kind that the projection does not follow.
     public func wait<Reply>(for receipt: Receipt<Reply>, timeout: Duration = .seconds(10)) async throws {
-        try await keeper.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
+        try await writer.wait(for: receipt, timeout: timeout) { kind in try await read { try $0.position(of: kind) } }
     }
 }
 
@@ -105,20 +105,20 @@ public struct ReadModels: ReadModelSet {
 
     private func path(_ name: String) -> String { "\(folder)/\(name).db" }
 
-    /// The state of each, from its file, whichever process writes it.
+    /// The status of each, from its file, whichever process writes it.
     public func standings() async throws -> [ReadModelStanding] {
-        var states: [ReadModelStanding] = []
+        var all: [ReadModelStanding] = []
         for projection in projections {
-            var state = ReadModelStanding(
+            var status = ReadModelStanding(
                 name: projection.name, path: path(projection.name), kinds: projection.sources.map(\.kind))
-            if FileIdentity(state.path) != nil {
-                do { state = try await open(projection.name).read { [state] in try $0.complete(state) } } catch {
-                    state.problem = "\(error)"
+            if FileIdentity(status.path) != nil {
+                do { status = try await open(projection.name).read { [status] in try $0.status(from: status) } } catch {
+                    status.problem = "\(error)"
                 }
             }
-            states.append(state)
+            all.append(status)
         }
-        return states
+        return all
     }
 
     /// Asks the process that writes a read model to rebuild its rows; the old ones stay until then.

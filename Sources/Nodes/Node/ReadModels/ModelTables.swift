@@ -66,36 +66,60 @@ extension ModelTables {
         }
     }
 
-    /// Adds what the tables say to the state of a read model without rows.
-    package func complete(_ empty: ReadModelStanding) throws -> ReadModelStanding {
-        var state = empty
-        state.version = try model()?.version
-        state.isRebuilding = try isRebuildWanted()
+    /// Stores the change at which a shard waits, for operators.
+    func storeStop(_ change: StoppedChange, of kind: String) throws {
+        let event = change.item.event
+        try query(
+            """
+            INSERT INTO holdfast_stopped AS old (kind, shard, log_index, id, revision, error) VALUES ($1, $2, $3, $4, $5, $6)
+            ON CONFLICT (kind, shard) DO UPDATE SET
+              log_index = excluded.log_index, id = excluded.id, revision = excluded.revision, error = excluded.error,
+              skip = old.skip AND old.id = excluded.id AND old.revision = excluded.revision
+            """, kind, change.item.shard, Int64(clamping: event.place.index.rawValue),
+            String(decoding: event.entity, as: UTF8.self), Int64(clamping: event.revision),
+            change.error.replacing("\0", with: ""))
+    }
+
+    func deleteStops(of kind: String, in shards: [Int]) throws {
+        for shard in shards { try query("DELETE FROM holdfast_stopped WHERE kind = $1 AND shard = $2", kind, shard) }
+    }
+
+    func skippedChanges(of kind: String) throws -> Set<SkippedChange> {
+        let rows = try query("SELECT shard, id, revision FROM holdfast_stopped WHERE kind = $1 AND skip", kind)
+        return Set(
+            rows.map { SkippedChange(shard: $0.number("shard"), id: $0.text("id"), revision: $0.number("revision")) })
+    }
+
+    /// Fills in the status of a read model from its tables.
+    package func status(from empty: ReadModelStanding) throws -> ReadModelStanding {
+        var status = empty
+        status.version = try model()?.version
+        status.isRebuilding = try isRebuildWanted()
         for row in try query("SELECT kind, position FROM holdfast_positions") {
-            state.positions[row.text("kind")] = try FeedPosition(row.text("position"))
+            status.positions[row.text("kind")] = try FeedPosition(row.text("position"))
         }
-        state.stops = try stops()
-        return state
+        status.stops = try stops()
+        return status
     }
 }
 
 extension RowStore {
     /// The position after the last applied change; `beginning` for a kind whose feed has not been read.
-    package func position(of kind: String, from beginning: FeedPosition) async throws -> FeedPosition {
+    func position(of kind: String, from beginning: FeedPosition) async throws -> FeedPosition {
         try await run { database in
             try database.query("INSERT INTO holdfast_positions VALUES ($1, $2) ON CONFLICT DO NOTHING", kind, beginning)
             return try FeedPosition(database.position(of: kind) ?? "")
         }
     }
 
-    package func stoppedShards(of kind: String) async throws -> Set<Int> {
+    func stoppedShards(of kind: String) async throws -> Set<Int> {
         let rows = try await run { try $0.query("SELECT shard FROM holdfast_stopped WHERE kind = $1", kind) }
         return Set(rows.map { $0.number("shard") })
     }
 
     /// Compares and sets the position, so that several writers apply each change once.
     /// - Throws: `.overtaken` if another writer has moved the position, or the rows were rebuilt.
-    package func move(_ kind: String, from start: FeedPosition, to end: FeedPosition, in database: Database) throws {
+    func move(_ kind: String, from start: FeedPosition, to end: FeedPosition, in database: Database) throws {
         let moved = try database.query(
             """
             UPDATE holdfast_positions SET position = $1
@@ -104,39 +128,11 @@ extension RowStore {
         guard moved.count == 1 else { throw ModelFault.overtaken }
     }
 
-    /// Stores the changes at which shards wait, for operators.
-    package func note(_ stops: [StoppedChange], of kind: String, in database: Database) throws {
-        for change in stops {
-            let event = change.item.event
-            try database.query(
-                """
-                INSERT INTO holdfast_stopped AS old (kind, shard, log_index, id, revision, error) VALUES ($1, $2, $3, $4, $5, $6)
-                ON CONFLICT (kind, shard) DO UPDATE SET
-                  log_index = excluded.log_index, id = excluded.id, revision = excluded.revision, error = excluded.error,
-                  skip = old.skip AND old.id = excluded.id AND old.revision = excluded.revision
-                """, kind, change.item.shard, Int64(clamping: event.place.index.rawValue),
-                String(decoding: event.entity, as: UTF8.self), Int64(clamping: event.revision),
-                change.error.replacing("\0", with: ""))
-        }
-    }
-
-    package func forgetStops(of shards: [Int], _ kind: String, in database: Database) throws {
-        for shard in shards {
-            try database.query("DELETE FROM holdfast_stopped WHERE kind = $1 AND shard = $2", kind, shard)
-        }
-    }
-
-    package func skippedChanges(of kind: String, in database: Database) throws -> Set<SkippedChange> {
-        let rows = try database.query("SELECT shard, id, revision FROM holdfast_stopped WHERE kind = $1 AND skip", kind)
-        return Set(
-            rows.map { SkippedChange(shard: $0.number("shard"), id: $0.text("id"), revision: $0.number("revision")) })
-    }
-
-    package func isRebuildWanted() async throws -> Bool { try await run { try $0.isRebuildWanted() } }
+    func isRebuildWanted() async throws -> Bool { try await run { try $0.isRebuildWanted() } }
 }
 
 extension ReadModelStanding {
-    /// The state of a read model without rows.
+    /// The status of a read model without rows.
     package init(name: String, path: String, kinds: [String]) {
         self.init(name: name, path: path, version: nil, positions: [:], stops: [], isRebuilding: false)
         for kind in kinds { positions[kind] = .some(nil) }

@@ -11,7 +11,7 @@ internal import Synchronization
 public protocol ReadModelSet: Sendable {
     /// The services that keep them up to date, to run beside a node.
     func services(beside node: Node) throws -> [any Service]
-    /// The state of each, by its file.
+    /// The status of each, from its tables.
     func standings() async throws -> [ReadModelStanding]
     /// Asks the process that writes a read model to rebuild its rows; the old ones stay until then.
     func rebuild(_ name: String) async throws
@@ -20,7 +20,7 @@ public protocol ReadModelSet: Sendable {
     func skip(_ name: String) async throws -> [ReadModelStanding.Stop]
 }
 
-/// The state of a read model.
+/// The status of a read model.
 public struct ReadModelStanding: Hashable, Sendable {
     /// The projection's name.
     public var name: String
@@ -37,7 +37,7 @@ public struct ReadModelStanding: Hashable, Sendable {
     /// Why the file cannot be read; nil if it can.
     public var problem: String?
 
-    /// A standing of these parts.
+    /// Creates a status.
     public init(
         name: String, path: String, version: Int?, positions: [String: FeedPosition?], stops: [Stop], isRebuilding: Bool
     ) {
@@ -60,7 +60,7 @@ public struct ReadModelStanding: Hashable, Sendable {
         /// The error that the projection threw.
         public var error: String
 
-        /// A stop at this change.
+        /// Creates a stop.
         public init(kind: String, id: String, revision: Int64, error: String) {
             self.kind = kind
             self.id = id
@@ -70,83 +70,83 @@ public struct ReadModelStanding: Hashable, Sendable {
     }
 }
 
-/// A place for a read model's rows, which can be rebuilt beside the current ones.
-package protocol RowHome: Sendable {
+/// Opens a read model's current rows, and a second store beside them for a rebuild.
+package protocol RowStorage: Sendable {
     associatedtype Store: RowStore
 
-    var place: StoreLocation { get }
+    var location: StoreLocation { get }
     /// Opens the rows for writing, or creates them.
     /// - Returns: nil while another process writes them.
     func open() async throws -> Store?
     /// Creates empty rows beside them, and deletes those of an unfinished rebuild.
-    func openAnew() async throws -> Store
-    /// Removes what `openAnew` has created.
-    func removeNew() async throws
+    func openForRebuild() async throws -> Store
+    /// Removes what `openForRebuild` has created.
+    func removeRebuild() async throws
 }
 
 /// Keeps a read model up to date in any database: follows the kinds, rebuilds the rows if required, and retries after
 /// errors.
-package final class ModelKeeper<Home: RowHome>: Sendable {
-    private typealias Store = Home.Store
+package final class ReadModelWriter<Storage: RowStorage>: Sendable {
+    private typealias Store = Storage.Store
 
-    private let home: Home
+    private let storage: Storage
     private let name: String
     private let version: Int
-    private let sources: [RowSource<Home.Store.Database>]
+    private let sources: [RowSource<Storage.Store.Database>]
     private let cluster: any ClusterAccess
     private let logger: Logger
     /// The beginning of each kind's feed, to recognize positions of another history.
     private let beginnings = Mutex<[String: FeedPosition]>([:])
 
     package init(
-        _ home: Home, name: String, version: Int, sources: [RowSource<Home.Store.Database>],
+        _ storage: Storage, name: String, version: Int, sources: [RowSource<Storage.Store.Database>],
         cluster: any ClusterAccess, logger: Logger
     ) {
-        (self.home, self.name, self.version, self.sources) = (home, name, version, sources)
+        (self.storage, self.name, self.version, self.sources) = (storage, name, version, sources)
         (self.cluster, self.logger) = (cluster, logger)
     }
 
     /// How often to check whether another process has ended, deleted the rows, or requested a rebuild.
-    private static var lookInterval: Duration { .milliseconds(250) }
+    private static var pollInterval: Duration { .milliseconds(250) }
 
     /// Runs until the task is cancelled or its service group shuts down. Errors are logged and retried.
     package func run() async throws {
         do {
-            try await cancelWhenGracefulShutdown { [self] in try await live() }
+            try await cancelWhenGracefulShutdown { [self] in try await keepWriting() }
         } catch is CancellationError {}
     }
 
-    private func live() async throws {
-        var said = ""
+    private func keepWriting() async throws {
+        var logged = ""
         defer { report(nil) }
         while true {
-            // An attempt that lasts has overcome the error; one that fails at once leaves it in place.
+            // The last error is only cleared once an attempt has run for a while.
             let recovery = Task { [self] in
                 try await Task.sleep(for: .seconds(2))
                 report(nil)
             }
             defer { recovery.cancel() }
             do {
-                if let store = try await home.open() {
+                if let store = try await storage.open() {
                     defer { store.close() }
                     try await write(store)
-                    said = ""
+                    logged = ""
                 }
                 report(nil)
             } catch {
                 try Task.checkCancellation()
-                let obstacle = Obstacle(error, at: home.place)
-                if let words = obstacle.words, said != obstacle.error {
-                    logger.error("\(words)", metadata: metadata(["error": "\(obstacle.error)"]))
+                let problem = WriteProblem(error, at: storage.location)
+                if let message = problem.message, logged != problem.error {
+                    logger.error("\(message)", metadata: metadata(["error": "\(problem.error)"]))
                 }
-                said = obstacle.error
-                report(Monitor.Progress(error: obstacle.lasting))
+                logged = problem.error
+                report(Monitor.Progress(error: problem.lasting))
             }
-            try await Task.sleep(for: Self.lookInterval)
+            try await Task.sleep(for: Self.pollInterval)
         }
     }
 
-    /// Tells the node beside which it runs, if there is one.
+    /// Reports to the monitor of the node in this process, if there is one.
     private func report(_ progress: Monitor.Progress?, kind: String = "", isRebuild: Bool = false) {
         let model = Monitor.Model(name: isRebuild ? "\(name) (rebuild)" : name, kind: kind)
         (cluster as? Node)?.monitor.models.withLock { $0[model] = progress }
@@ -158,8 +158,8 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
         try await withThrowingTaskGroup(of: Void.self) { group in
             follow(store, in: &group)
             group.addTask {
-                while try await store.isInPlace(), try await !store.isRebuildWanted() {
-                    try await Task.sleep(for: Self.lookInterval)
+                while try await store.isCurrent(), try await !store.isRebuildWanted() {
+                    try await Task.sleep(for: Self.pollInterval)
                 }
             }
             // Followers never return.
@@ -180,14 +180,14 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
     /// Rebuilds the rows beside the old ones, and replaces these once the new ones are up to date.
     private func rebuild(_ store: Store) async throws {
         logger.info("rebuilding the read model's rows", metadata: metadata(["version": "\(version)"]))
-        let new = try await home.openAnew()
+        let new = try await storage.openForRebuild()
         do { try await replace(store, with: new) } catch {
             new.close()
-            try? await home.removeNew()
+            try? await storage.removeRebuild()
             throw error
         }
         new.close()
-        try await home.removeNew()
+        try await storage.removeRebuild()
         logger.info("the read model's rows are new", metadata: metadata(["version": "\(version)"]))
     }
 
@@ -211,7 +211,7 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
     }
 
     private func metadata(_ more: Logger.Metadata) -> Logger.Metadata {
-        more.merging([home.place.key: "\(home.place.name)"]) { $1 }
+        more.merging([storage.location.key: "\(storage.location.name)"]) { $1 }
     }
 
     // MARK: Reading
@@ -232,7 +232,7 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
         while true {
             if let text = try? await position(kind), let position = try? FeedPosition(text),
                 position.isOfHistory(of: beginning), position.places.indices.contains(shard),
-                let place = position.places[shard], place.index >= index
+                let cursor = position.places[shard], cursor.index >= index
             {
                 return
             }
@@ -254,26 +254,26 @@ package final class ModelKeeper<Home: RowHome>: Sendable {
 }
 
 /// Why a read model cannot continue, for the log.
-struct Obstacle {
+struct WriteProblem {
     /// Nil for temporary conditions.
-    var words: String?
+    var message: String?
     var error: String
     var level = Logger.Level.error
 
     /// The error, if it needs an operator.
-    var lasting: String? { words != nil && level == .error ? error : nil }
+    var lasting: String? { message != nil && level == .error ? error : nil }
 
-    init(_ fault: any Error, at place: StoreLocation) {
+    init(_ fault: any Error, at location: StoreLocation) {
         let failure = (fault as? FeedError)?.failure ?? fault as? Failure
         error = failure?.message ?? "\(fault)"
         switch failure?.code {
         case .positionOfAnotherHistory?:
-            words =
-                "the read model's rows are of another history, of before a restore or of another cluster; rebuild them with `projection rebuild`, or \(place.removal)"
-        case .positionGone?: words = "the read model cannot go on: it needs events that are no longer kept (--retain)"
-        case .some: (words, level) = ("the read model waits for the cluster", .warning)
-        case nil where (fault as? ModelFault) == .overtaken: words = nil
-        case nil: words = "the read model's rows cannot be written"
+            message =
+                "the read model's rows are of another history, of before a restore or of another cluster; rebuild them with `projection rebuild`, or \(location.removal)"
+        case .positionGone?: message = "the read model cannot go on: it needs events that are no longer kept (--retain)"
+        case .some: (message, level) = ("the read model waits for the cluster", .warning)
+        case nil where (fault as? ModelFault) == .overtaken: message = nil
+        case nil: message = "the read model's rows cannot be written"
         }
     }
 }

@@ -1,7 +1,7 @@
 internal import HoldfastEngine
 package import HoldfastEntities
-package import HoldfastJSON
-package import HoldfastProtocol
+internal import HoldfastJSON
+internal import HoldfastProtocol
 internal import Logging
 
 /// Keeps a read model's rows up to date with the feed of one kind.
@@ -25,7 +25,7 @@ struct RowFollower<Store: RowStore>: Sendable {
     ///
     /// Each error is logged once, and retried.
     func run(isEnding: Bool = false) async throws {
-        var said = ""
+        var logged = ""
         var pause = Self.retries.lowerBound
         defer { report(nil) }
         while true {
@@ -35,13 +35,13 @@ struct RowFollower<Store: RowStore>: Sendable {
             } catch {
                 try Task.checkCancellation()
                 if ContinuousClock.now - begun > Self.retries.upperBound {
-                    (said, pause) = ("", Self.retries.lowerBound)
+                    (logged, pause) = ("", Self.retries.lowerBound)
                 }
-                let obstacle = Obstacle(error, at: store.place)
-                if let error = obstacle.lasting { report(Monitor.Progress(error: error)) }
-                if let words = obstacle.words, said != obstacle.error {
-                    said = obstacle.error
-                    logger.log(level: obstacle.level, "\(words)", metadata: metadata(["error": "\(obstacle.error)"]))
+                let problem = WriteProblem(error, at: store.location)
+                if let error = problem.lasting { report(Monitor.Progress(error: error)) }
+                if let message = problem.message, logged != problem.error {
+                    logged = problem.error
+                    logger.log(level: problem.level, "\(message)", metadata: metadata(["error": "\(problem.error)"]))
                 }
             }
             try await Task.sleep(for: pause)
@@ -72,7 +72,7 @@ struct RowFollower<Store: RowStore>: Sendable {
             async let next = batch.hasMore ? read(questions, batch.position, resting, isEnding) : nil
             let retried = stops.shards.filter { batch.position.places[$0] != position.places[$0] }
             let written = try await store.write(batch, from: position, by: source, retried: retried)
-            tell(stops.note(written.stopped, retried: retried, version: source.version))
+            log(stops.note(written.stopped, retried: retried, version: source.version))
             position = written.position
             report(Monitor.Progress(position: position, error: stops.error))
             if written.stopped.isEmpty { ahead = try await next }
@@ -88,7 +88,7 @@ struct RowFollower<Store: RowStore>: Sendable {
             isFresh: isFresh, resting: resting)
     }
 
-    private func tell(_ stopped: [StoppedChange]) {
+    private func log(_ stopped: [StoppedChange]) {
         for change in stopped {
             let isEarly = change.item.event.version > source.version
             logger.log(
@@ -105,7 +105,7 @@ struct RowFollower<Store: RowStore>: Sendable {
     }
 
     private func metadata(_ more: Logger.Metadata) -> Logger.Metadata {
-        more.merging([store.place.key: "\(store.place.name)", "kind": "\(source.kind)"]) { $1 }
+        more.merging([store.location.key: "\(store.location.name)", "kind": "\(source.kind)"]) { $1 }
     }
 }
 
@@ -146,12 +146,12 @@ private struct Stops {
 
 /// A kind that a projection follows, and the code that applies its changes to the rows.
 package struct RowSource<Database>: Sendable {
-    package var kind: String
+    package let kind: String
     /// The version of the kind's code in this program.
     let version: UInt32
-    package var apply: @Sendable (FeedItem, Database) throws -> Void
+    let apply: @Sendable (FeedItem, Database) throws -> Void
     /// Whether it handles erasures.
-    package var hasErasures = false
+    let hasErasures: Bool
 
     package init<E: Entity>(
         _: E.Type, erased: (@Sendable (ErasedID, Database) throws -> Void)?,
@@ -173,11 +173,8 @@ package struct RowSource<Database>: Sendable {
 
     /// Why a read model cannot have this name and follow these kinds; nil if it can.
     package static func flaw(of name: String, _ sources: [RowSource]) -> String? {
-        let allowed = name.utf8.allSatisfy { byte in
-            (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
-                || (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
-                || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || byte == UInt8(ascii: "-")
-                || byte == UInt8(ascii: "_")
+        let allowed = name.unicodeScalars.allSatisfy {
+            ("a"..."z").contains($0) || ("A"..."Z").contains($0) || ("0"..."9").contains($0) || $0 == "-" || $0 == "_"
         }
         if !allowed || !(1...64).contains(name.utf8.count) {
             return "the projection's name “\(name)” is to be 1 to 64 letters, digits, - and _"
@@ -192,7 +189,7 @@ package struct RowSource<Database>: Sendable {
 public struct ErasedID: Sendable {
     private let notice: ErasureNotice
 
-    package init(_ event: FeedEvent) throws(JSONError) {
+    init(_ event: FeedEvent) throws(JSONError) {
         guard let notice = try JSON.decode([String: ErasureNotice].self, from: event.event)[FeedEvent.erased] else {
             throw JSONError(.typeMismatch, "an event without an entity must be an erasure")
         }

@@ -9,7 +9,7 @@ package protocol RowStore: Sendable {
     /// The connection for an author's code.
     associatedtype Database: ModelTables
 
-    var place: StoreLocation { get }
+    var location: StoreLocation { get }
     /// The version of the projection that made the rows.
     var version: Int { get }
     /// Identifies one build of the rows. A process only writes to the build that it opened.
@@ -22,10 +22,10 @@ package protocol RowStore: Sendable {
     /// Called before each change: later errors belong to it.
     func begin(_ item: FeedItem, in database: Database)
     /// Whether an error comes from the store or from a cancellation, and not from the change.
-    func isMine(_ error: any Error) -> Bool
+    func isStoreError(_ error: any Error) -> Bool
 
     /// Whether these are still the current rows, neither deleted nor replaced.
-    func isInPlace() async throws -> Bool
+    func isCurrent() async throws -> Bool
     /// Replaces these rows and positions by those of `other`, in one transaction.
     /// - Returns: false if readers prevented it; try again.
     func replace(with other: Self) async throws -> Bool
@@ -36,7 +36,7 @@ extension RowStore {
     package func begin(_ item: FeedItem, in database: Database) {}
 }
 
-/// The name of a place in the log, and how to delete what is there.
+/// Where rows are stored, for log lines: a metadata key, its value, and how to delete the rows.
 package struct StoreLocation: Sendable {
     package var key: String
     package var name: String
@@ -56,16 +56,14 @@ package struct StoppedChange: Error {
 }
 
 /// A change that an operator has skipped.
-package struct SkippedChange: Hashable, Sendable {
-    private var shard: Int
-    private var id: String
-    private var revision: Int64
+struct SkippedChange: Hashable, Sendable {
+    var shard: Int
+    var id: String
+    var revision: Int64
+}
 
-    package init(shard: Int, id: String, revision: Int64) {
-        (self.shard, self.id, self.revision) = (shard, id, revision)
-    }
-
-    package init(_ item: FeedItem) {
+extension SkippedChange {
+    fileprivate init(_ item: FeedItem) {
         self.init(
             shard: item.shard, id: String(decoding: item.event.entity, as: UTF8.self),
             revision: Int64(clamping: item.event.revision))
@@ -73,12 +71,12 @@ package struct SkippedChange: Hashable, Sendable {
 }
 
 /// The result of writing a batch.
-package struct WrittenBatch: Sendable {
-    package var position: FeedPosition
+struct WrittenBatch: Sendable {
+    var position: FeedPosition
     /// By shard: the change that failed; nothing after it was applied.
-    package var stopped: [Int: StoppedChange] = [:]
+    var stopped: [Int: StoppedChange] = [:]
 
-    fileprivate func isBehindStop(_ item: FeedItem) -> Bool {
+    fileprivate func isAtOrAfterStop(_ item: FeedItem) -> Bool {
         guard let stop = stopped[item.shard] else { return false }
         return item.event.place.index >= stop.item.event.place.index
     }
@@ -93,7 +91,7 @@ extension RowStore {
     ///   - start: the start of the batch, which must still be the rows' position.
     ///   - retried: shards whose failed change is in the batch again.
     /// - Throws: `.overtaken` if another writer has moved the position; errors of the store.
-    package func write(
+    func write(
         _ batch: FeedBatch, from start: FeedPosition, by source: RowSource<Database>, retried: Set<Int>
     ) async throws -> WrittenBatch {
         var stopped: [Int: StoppedChange] = [:]
@@ -102,21 +100,19 @@ extension RowStore {
             do {
                 try await transact { database in
                     try move(source.kind, from: start, to: written.position, in: database)
-                    let skipped = try retried.isEmpty ? [] : skippedChanges(of: source.kind, in: database)
-                    for item in batch.events where !written.isBehindStop(item) && !skipped.contains(SkippedChange(item))
-                    {
+                    let skipped = try retried.isEmpty ? [] : database.skippedChanges(of: source.kind)
+                    for item in batch.events
+                    where !written.isAtOrAfterStop(item) && !skipped.contains(SkippedChange(item)) {
                         begin(item, in: database)
                         do { try source.apply(item, database) } catch let stop as StoppedChange { throw stop } catch
-                            where !isMine(error)
+                            where !isStoreError(error)
                         {
                             throw StoppedChange(item: item, error: "\(error)")
                         }
                     }
                     let ended = retried.filter { written.stopped[$0] == nil }.sorted()
-                    if !ended.isEmpty { try forgetStops(of: ended, source.kind, in: database) }
-                    if !written.stopped.isEmpty {
-                        try note(Array(written.stopped.values), of: source.kind, in: database)
-                    }
+                    try database.deleteStops(of: source.kind, in: ended)
+                    for change in written.stopped.values { try database.storeStop(change, of: source.kind) }
                 }
                 return written
             } catch let stop as StoppedChange {
@@ -155,8 +151,8 @@ package enum ModelFault: Error, Equatable, CustomStringConvertible {
         case .notMade(let path, let error): "\(path) cannot be made: \(error)"
         case .overtaken: "another process writes this read model"
         case .needed(let name, let others):
-            "the new rows cannot take the place of \(name), as these rest on the old ones: "
-                + "\(others.joined(separator: ", ")); drop them, and make them again when the rows are new"
+            "the new rows cannot replace \(name), as these depend on the old ones: "
+                + "\(others.joined(separator: ", ")); drop them, and create them again after the rebuild"
         }
     }
 }
