@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastJSON
+import HoldfastNode
 import InMemoryLogging
 import Logging
 import Testing
@@ -252,7 +253,7 @@ import Testing
         #expect(token.utf8.count == 67 && token.hasPrefix("hf_"))
         let text = String(decoding: try JSON.encode(tokens), as: UTF8.self)
         #expect(!text.contains(token.dropFirst(3)))
-        #expect(throws: AccessFileError.self) {
+        #expect(throws: NodeError.self) {
             try AccessList(file: "/nowhere/tokens.json", logger: GatewayConfiguration(address: "").logger)
         }
         let hash = String(repeating: "0", count: 64)

@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    @Test func `an event stream goes on until the client or the server ends, and gives its place back`() async throws {
+    @Test func `an event stream goes on until the client or the server ends, and frees its slot`() async throws {
         try await GatewayStage.runNodeAlone { node in
             var configuration = GatewayConfiguration(address: "127.0.0.1:0")
             configuration.streamsMax = 1

@@ -110,7 +110,7 @@ import Testing
             configuration.pauseTimeout = .milliseconds(100)
         }
         try await GatewayStage.run(backend, change: change) { address in
-            async let held = HTTPAnswer.to("POST", Self.path, body: "{}", at: address)
+            async let pending = HTTPAnswer.to("POST", Self.path, body: "{}", at: address)
             for await _ in arrivals { break }
             let question = try await HTTPAnswer.to(
                 "OPTIONS", Self.path, [origin, "Access-Control-Request-Method: POST"], at: address)
@@ -133,7 +133,7 @@ import Testing
                     answer.fields["access-control-allow-origin"] == "https://shop.example", "\(request): \(answer)")
             }
             opening.finish()
-            #expect(try await held.message == "at last")
+            #expect(try await pending.message == "at last")
         }
     }
 
@@ -146,7 +146,7 @@ import Testing
             return .failed(RequestFailure(.notCommitted, .unavailable, "at last"))
         }
         try await GatewayStage.run(backend, change: { $0.requestsMax = 1 }) { address in
-            async let held = HTTPAnswer.to("POST", Self.path, body: "{}", at: address)
+            async let pending = HTTPAnswer.to("POST", Self.path, body: "{}", at: address)
             for await _ in arrivals { break }
             let refused = try await HTTPAnswer.to("POST", Self.path, body: "{}", at: address)
             #expect(refused.status == 503 && refused.errorCode == "overloaded", "\(refused)")
@@ -163,13 +163,13 @@ import Testing
                     first.map { first in second.map { first.lowerBound < $0.lowerBound } ?? false } ?? false, "\(text)")
             }
             opening.finish()
-            #expect(try await held.message == "at last")
-            // The place is free again.
+            #expect(try await pending.message == "at last")
+            // The slot is free again.
             #expect(try await HTTPAnswer.to("POST", Self.path, body: "{}", at: address).message == "at last")
         }
     }
 
-    @Test func `requests in a row on one connection need one place`() async throws {
+    @Test func `requests in a row on one connection need one slot`() async throws {
         let (gate, opening) = AsyncStream.makeStream(of: Void.self)
         let (arrivals, arrival) = AsyncStream.makeStream(of: Void.self)
         let backend = ScriptedBackend { _ in

@@ -19,14 +19,14 @@ import Testing
 
     @Test func `read models are listed with what is wrong, and can be rebuilt and unblocked`() async throws {
         let stop = ReadModelStanding.Stop(kind: "counter", id: "a", revision: 2, error: "too much")
-        func standing(_ name: String, version: Int? = 1, stops: [ReadModelStanding.Stop] = []) -> ReadModelStanding {
+        func readModel(_ name: String, version: Int? = 1, stops: [ReadModelStanding.Stop] = []) -> ReadModelStanding {
             ReadModelStanding(
                 name: name, path: "\(name).db", version: version, positions: ["counter": nil], stops: stops,
                 isRebuilding: false)
         }
-        var broken = standing("broken")
+        var broken = readModel("broken")
         broken.problem = "disk I/O error"
-        let models = Models(given: [standing("new", version: nil), standing("stopped", stops: [stop]), broken])
+        let models = Models(given: [readModel("new", version: nil), readModel("stopped", stops: [stop]), broken])
         try await GatewayStage.runNode(change: { $0.readModels = models }) { address in
             let answer = try await HTTPAnswer.to("GET", "/v1/projections", [], body: nil, at: address)
             let listed = try #require(answer.json["projections"]?.array)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastGateway
 
-/// No client can hold a connection, a place, a stream or memory for an unlimited time.
+/// No client can hold a connection, a slot, a stream or memory for an unlimited time.
 @Suite(.timeLimit(.minutes(2))) struct TimeoutTests {
     private static let head =
         "POST /v1/entities/counter/alice/increment HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `who does not read loses the connection, and a stream its place`() async throws {
+    @Test func `who does not read loses the connection, and a stream its slot`() async throws {
         let change = { @Sendable (configuration: inout GatewayConfiguration) in
             configuration.pauseTimeout = .milliseconds(500)
             configuration.streamsMax = 1
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func `who sends slowly holds no place of those who have sent`() async throws {
+    @Test func `who sends slowly holds no slot of those who have sent`() async throws {
         try await GatewayStage.run(backend, change: { $0.requestsMax = 1 }) { address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(Self.head + "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n")

@@ -72,6 +72,24 @@ final class EventStream: Sendable {
     }
 }
 
+extension APIRequest {
+    var wantsStream: Bool { EventStream.isAccepted(by: fields[.accept]) }
+
+    /// Where a stream continues after its client has reconnected.
+    var lastEventID: String? { wantsStream ? fields[.lastEventID].flatMap { $0.isEmpty ? nil : $0 } : nil }
+}
+
+extension [UInt8] {
+    /// Appends a server-sent event.
+    /// - Parameter json: compact, so that it is a single line.
+    mutating func appendEvent(id: String?, json: [UInt8]) {
+        if let id { self += "id: \(id)\n".utf8 }
+        self += "data: ".utf8
+        self += json
+        self += [0x0A, 0x0A]
+    }
+}
+
 /// The events of a stream, which remembers how far it has read.
 protocol StreamedEvents: Sendable {
     /// The entity or kind whose commits wake the stream.

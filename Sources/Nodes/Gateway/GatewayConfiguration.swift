@@ -10,7 +10,7 @@ public struct GatewayConfiguration: Sendable {
     /// The time limit for a command or read, including retries. After it, the answer is 503 or 504.
     public var requestTimeout = Duration.seconds(10)
     /// How long a client may pause while it sends a body or reads an answer, and how long it may take to send a
-    /// request's head. A slow client that keeps sending is not cut off.
+    /// request's head. A slow client that keeps sending is not disconnected.
     public var pauseTimeout = Duration.seconds(30)
     /// Closes connections without a request after this time.
     public var idleTimeout = Duration.seconds(120)
@@ -87,13 +87,8 @@ package struct GatewayPort: Sendable {
     }
 
     static func access(_ configuration: GatewayConfiguration) throws(NodeError) -> AccessList? {
-        do throws(AccessFileError) {
-            return try configuration.tokensFile.map { (file) throws(AccessFileError) in
-                try AccessList(file: file, logger: configuration.logger)
-            }
-        } catch {
-            throw NodeError(.configuration, error.description)
-        }
+        guard let file = configuration.tokensFile else { return nil }
+        return try AccessList(file: file, logger: configuration.logger)
     }
 
     static func closed(_ listen: NetworkAddress, _ error: any Error) -> NodeError {

@@ -6,7 +6,7 @@ internal import Synchronization
 internal import Tracing
 
 /// Answers requests: finds the operation, checks access, calls the handler, and adds common fields, metrics and spans.
-/// Holds what all requests of a gateway share.
+/// Owns the state that all requests of a gateway share.
 final class Responder: Sendable {
     let backend: any GatewayBackend
     let configuration: GatewayConfiguration

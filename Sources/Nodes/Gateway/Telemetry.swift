@@ -79,7 +79,7 @@ package final class TelemetryRegistry: MetricsFactory, Sendable {
     }
 }
 
-/// Names as Prometheus takes them.
+/// Converts names to the form that Prometheus accepts.
 private enum MetricName {
     /// Letters, digits, underscores and colons; everything else becomes an underscore.
     static func name(_ label: String) -> String { cleaned(label, allowsColon: true) }
@@ -160,7 +160,7 @@ private final class Instrument: CounterHandler, FloatingPointCounterHandler, Met
         let state = state.withLock { $0 }
         switch kind {
         case .histogram: exposition.histogram(name, labels, bounds: Self.bounds, counts: state.counts, sum: state.sum)
-        case .counter, .gauge, .untyped: exposition.sample(name, labels, state.value)
+        case .counter, .gauge: exposition.sample(name, labels, state.value)
         }
     }
 }
@@ -171,7 +171,7 @@ private final class Instrument: CounterHandler, FloatingPointCounterHandler, Met
 package struct Exposition {
     package static let contentType = "text/plain; version=0.0.4; charset=utf-8"
 
-    package enum Kind: String, Sendable { case counter, gauge, histogram, untyped }
+    package enum Kind: String, Sendable { case counter, gauge, histogram }
     package typealias Labels = [(name: String, value: String)]
 
     package private(set) var text = ""

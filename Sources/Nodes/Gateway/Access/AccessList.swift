@@ -1,6 +1,7 @@
 internal import Foundation
 internal import HTTPTypes
 internal import HoldfastJSON
+internal import HoldfastNode
 internal import Logging
 internal import Synchronization
 
@@ -19,8 +20,8 @@ final class AccessList: Sendable {
     private let logger: Logger
     private let state: Mutex<State>
 
-    /// - Throws: the reason, in words, if the file is invalid.
-    init(file: String, logger: Logger) throws(AccessFileError) {
+    /// - Throws: `.configuration` if the file is invalid.
+    init(file: String, logger: Logger) throws(NodeError) {
         self.file = file
         self.logger = logger
         isStream = FileKind.isStream(file)
@@ -32,7 +33,7 @@ final class AccessList: Sendable {
     func reload() {
         // A pipe can only be read once.
         guard !isStream else { return }
-        do throws(AccessFileError) {
+        do throws(NodeError) {
             let bytes = try Self.read(file)
             let isNew = state.withLock { state in
                 defer { (state.bytes, state.lastError) = (bytes, nil) }
@@ -43,37 +44,34 @@ final class AccessList: Sendable {
             state.withLock { $0.callers = callers }
             logger.info("the tokens have been reloaded", metadata: ["tokens": "\(callers.count)"])
         } catch {
-            let isNew = state.withLock { state in
-                defer { state.lastError = error.description }
-                return state.lastError != error.description
-            }
-            if isNew {
+            if state.withLock({ exchange(&$0.lastError, with: error.description) }) != error.description {
                 logger.error("the new tokens cannot be used; the old ones stay", metadata: ["error": "\(error)"])
             }
         }
     }
 
-    private static func read(_ file: String) throws(AccessFileError) -> [UInt8] {
+    private static func read(_ file: String) throws(NodeError) -> [UInt8] {
         // Reads to the end, as a pipe has no size.
         guard let handle = FileHandle(forReadingAtPath: file) else {
-            throw AccessFileError(AccessTokens.whyUnreadable(file))
+            throw NodeError(.configuration, AccessTokens.whyUnreadable(file))
         }
         var bytes: [UInt8] = []
         while true {
             let part: Data?
             do { part = try handle.read(upToCount: 64 << 10) } catch {
-                throw AccessFileError("the file of tokens \(file) cannot be read: \(error)")
+                throw NodeError(.configuration, "the file of tokens \(file) cannot be read: \(error)")
             }
             guard let part, !part.isEmpty else { return bytes }
             bytes += part
             guard bytes.count <= AccessTokens.fileBytesMax else {
-                throw AccessFileError(
+                throw NodeError(
+                    .configuration,
                     "the file of tokens \(file) cannot be used: it has more than \(AccessTokens.fileBytesMax) bytes")
             }
         }
     }
 
-    private static func callers(_ bytes: [UInt8], _ file: String) throws(AccessFileError) -> [AccessCaller] {
+    private static func callers(_ bytes: [UInt8], _ file: String) throws(NodeError) -> [AccessCaller] {
         do throws(JSONError) {
             return try AccessTokens(json: bytes).tokens.compactMap { token in
                 // The name is stored with each command, where its length is limited. A name written by hand may be
@@ -84,7 +82,7 @@ final class AccessList: Sendable {
                 }
             }
         } catch {
-            throw AccessFileError("the file of tokens \(file) cannot be used: \(error)")
+            throw NodeError(.configuration, "the file of tokens \(file) cannot be used: \(error)")
         }
     }
 
@@ -146,12 +144,6 @@ extension AccessTokens {
                 ? ": user \(geteuid()) has no permission. Give that user the file, or run this as its owner"
                 : "; `holdfast token create` makes one")
     }
-}
-
-/// Why a file of tokens is invalid.
-struct AccessFileError: Error, CustomStringConvertible {
-    var description: String
-    init(_ description: String) { self.description = description }
 }
 
 /// The challenges follow RFC 6750 §3.

@@ -169,7 +169,7 @@ package struct AccessLimits: Codable, Hashable, Sendable {
     func allows(_ id: some Collection<UInt8>) -> Bool { prefixes?.contains { id.starts(with: $0.utf8) } ?? true }
 
     /// The prefix to list entities by, if the client asks for `wanted`.
-    /// - Throws: 403 if the token allows none of those ids, or if it allows several prefixes, as a list takes one.
+    /// - Throws: 403 if the token allows none of those ids, or if it allows several prefixes, as a list has only one.
     func prefix(within wanted: String) throws(GatewayError) -> String {
         guard let prefixes, !allows(wanted.utf8) else { return wanted }
         let inside = prefixes.filter { $0.utf8.starts(with: wanted.utf8) }

@@ -110,7 +110,7 @@ final class RequestHead {
     }
 
     private static func name(_ bytes: ArraySlice<UInt8>) -> HTTPField.Name? {
-        // First, as `==` takes some other characters for ASCII letters.
+        // First, as `==` treats some other characters as ASCII letters.
         guard bytes.allSatisfy(\.isTokenByte) else { return nil }
         let text = String(decoding: bytes, as: UTF8.self)
         return commonNames.first { $0.rawName == text } ?? HTTPField.Name(text)
@@ -133,9 +133,9 @@ final class RequestHead {
     func finish() throws(GatewayError) {
         try checkHost()
         length = try bodyLength()
-        if let words = fields.value(of: .connection)?.lowercased() {
-            let words = words.split(separator: ",").map(\.trimmed)
-            keepsAlive = !words.contains("close") && (!isHTTP10 || words.contains("keep-alive"))
+        if let connection = fields.value(of: .connection)?.lowercased() {
+            let options = connection.split(separator: ",").map(\.trimmed)
+            keepsAlive = !options.contains("close") && (!isHTTP10 || options.contains("keep-alive"))
         }
         // HTTP/1.0 clients' expectations are ignored (RFC 9110 §10.1.1).
         guard !isHTTP10, let expectation = fields[.expect] else { return }

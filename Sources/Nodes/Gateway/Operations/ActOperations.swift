@@ -1,4 +1,3 @@
-internal import HTTPTypes
 package import HoldfastDirectory
 package import HoldfastEntities
 internal import HoldfastJSON
@@ -8,20 +7,13 @@ internal import HoldfastProtocol
 internal import HoldfastShards
 internal import Logging
 
-extension HTTPOperation {
-    static let clusterLog = HTTPOperation(
-        .get, "/v1/cluster/log", id: "clusterLog", "List what operators did, oldest first",
-        role: .operate, label: "cluster", responses: .read(.record(["acts": .objects]))
-    ) { Answer(json: ["acts": try await $0.backend.acts(timeout: $0.timeout).map(ActDocument.init)]) }
-}
-
 /// Changes a cluster for an operator, and records each act. HTTP, the command line and `--heal` share these acts.
 package protocol ClusterOperator {
     var cluster: any ClusterAccess { get }
     /// For one request.
     var timeout: Duration { get }
     func questions(about kind: String) async throws(Failure) -> KindQuestions
-    /// Records an act, which is done even if that fails.
+    /// Records a finished act. A failure to record it does not fail the act.
     /// - Parameter subject: without entities' ids.
     func audit(_ action: String, _ subject: String) async
 }
@@ -110,9 +102,9 @@ extension ClusterOperator {
 
     /// Releases the timers that a restore has suspended, and returns their number.
     package func releaseTimers() async throws -> Int {
-        let held = await cluster.heldTimers(try await cluster.status(timeout: timeout), timeout: timeout)
+        let suspended = await cluster.heldTimers(try await cluster.status(timeout: timeout), timeout: timeout)
         try await change(.releaseTimers, "release", "timers")
-        return held?.count ?? 0
+        return suspended?.count ?? 0
     }
 }
 
@@ -127,7 +119,7 @@ extension APIRequest: ClusterOperator {
         logger[metadataKey: "caller"] = "\(caller?.name ?? "anybody: there are no tokens")"
         logger.notice("an operator's act")
         let act = OperatorAct(caller: caller?.name, source: "http", action: action, subject: subject)
-        // A task of its own, so that a caller who hangs up is recorded, too.
+        // A task of its own, so that the act is recorded even if the caller disconnects.
         if case .failure(let error) = await Task(operation: { try await backend.record(act, timeout: timeout) }).result
         {
             logger.warning("an operator's act may be missing in the cluster's log", metadata: ["error": "\(error)"])

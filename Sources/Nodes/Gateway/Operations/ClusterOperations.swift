@@ -16,7 +16,10 @@ extension HTTPOperation {
             .get, "/v1/cluster", id: "cluster", "Show problems, members, shards, owners and lag",
             role: .read, label: "cluster", responses: .read(overviewSchema, named: "Cluster")
         ) { Answer(json: try await ClusterOverview.of($0.backend, timeout: $0.timeout)) },
-        clusterLog,
+        HTTPOperation(
+            .get, "/v1/cluster/log", id: "clusterLog", "List what operators did, oldest first",
+            role: .operate, label: "cluster", responses: .read(.record(["acts": .objects]))
+        ) { Answer(json: ["acts": try await $0.backend.acts(timeout: $0.timeout).map(ActDocument.init)]) },
         HTTPOperation(
             .post, "/v1/cluster/move", id: "move", "Choose a shard's owner; null lets the cluster choose",
             role: .operate,

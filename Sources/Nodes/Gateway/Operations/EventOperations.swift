@@ -29,9 +29,8 @@ private func listEvents(_ request: APIRequest) async throws -> Answer {
         var events: [EventDocument]
         var more: Bool
     }
-    let isStream = EventStream.isAccepted(by: request.fields[.accept])
     var after = try request.number(.after) ?? 0
-    if isStream, let last = request.fields[.lastEventID], !last.isEmpty {
+    if let last = request.lastEventID {
         guard let revision = UInt64(decimal: last) else {
             throw GatewayError.malformed("the Last-Event-ID is not the number of a revision")
         }
@@ -42,7 +41,7 @@ private func listEvents(_ request: APIRequest) async throws -> Answer {
         try await request.backend.checkRevision(
             after, of: request.target.kind, request.target.id, timeout: request.timeout)
     }
-    if isStream {
+    if request.wantsStream {
         return try EventStream.answer(request, with: EntityEvents(request: request, first: page, revision: after))
     }
     return Answer(json: Page(events: page.events.flatMap(EventDocument.documents), more: !page.isLast))
@@ -89,11 +88,9 @@ private struct EntityEvents: StreamedEvents {
             let documents = EventDocument.documents(of: event)
             for (part, document) in documents.enumerated() {
                 // Only the last part has an id, so a client that reconnects between the parts gets all of them again.
-                if part == documents.count - 1 { text += "id: \(event.revision)\n".utf8 }
-                text += "data: ".utf8
-                // Must be a single line. It is, as the JSON is compact and control characters are escaped.
-                text += (try? JSON.encode(document)) ?? []
-                text += [0x0A, 0x0A]
+                text.appendEvent(
+                    id: part == documents.count - 1 ? "\(event.revision)" : nil,
+                    json: (try? JSON.encode(document)) ?? [])
             }
             revision = event.revision
             from = event.index
@@ -137,7 +134,7 @@ package struct EventDocument: Encodable, Sendable {
         self.recordedAt = recordedAt
     }
 
-    /// An event as the cluster's code has it today: one as a rule, several if it was split, none if it was dropped.
+    /// An event after the upcasts of the cluster's code: usually one, several if it was split, none if it was dropped.
     package static func documents(of event: EntityEvent) -> [EventDocument] {
         (event.today ?? [event.event]).map { EventDocument(event, $0) }
     }
@@ -146,8 +143,8 @@ package struct EventDocument: Encodable, Sendable {
         let named = text.onlyMember
         self.init(
             revision: event.revision, type: named?.key, data: named?.value ?? text, index: event.index.rawValue,
-            term: event.term.rawValue,
-            requestID: event.requestID, recordedAt: Timestamp.iso8601(milliseconds: event.recordedAt))
+            term: event.term.rawValue, requestID: event.requestID,
+            recordedAt: Timestamp.iso8601(milliseconds: event.recordedAt))
         caller = event.caller
     }
 }

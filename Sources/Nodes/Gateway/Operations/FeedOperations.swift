@@ -55,14 +55,12 @@ private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Ans
     guard query.types.count <= EventSelection.typesMax else {
         throw GatewayError.malformed("at most \(EventSelection.typesMax) types can be named")
     }
-    let isStream = EventStream.isAccepted(by: request.fields[.accept])
-    var after = query.after
-    if isStream, let last = request.fields[.lastEventID], !last.isEmpty { after = last }
+    let after = request.lastEventID ?? query.after
     let questions = try await request.questions(about: request.target.kind)
     let start: FeedStart = try after.map { $0 == "now" ? .now : .after(try FeedPosition($0)) } ?? .oldest
     let batch = try await questions.feed(start, types: query.types, limit: query.limit, isFresh: true)
         .limited(to: request.limits)
-    guard isStream else { return Answer(type: "application/json", batch.json(of: request.target.kind)) }
+    guard request.wantsStream else { return Answer(type: "application/json", batch.json(of: request.target.kind)) }
     return try EventStream.answer(
         request,
         with: KindEvents(
@@ -183,13 +181,9 @@ private struct KindEvents: StreamedEvents {
     private mutating func text(of batch: FeedBatch) -> [UInt8] {
         var text: [UInt8] = []
         for (offset, item) in batch.events.enumerated() {
-            if offset == batch.events.count - 1 {
-                text += "id: \(position)\n".utf8
-                last = position
-            }
-            text += "data: ".utf8
-            text += FeedEventDocument(item, kind: questions.kind).json
-            text += [0x0A, 0x0A]
+            let isLast = offset == batch.events.count - 1
+            text.appendEvent(id: isLast ? "\(position)" : nil, json: FeedEventDocument(item, kind: questions.kind).json)
+            if isLast { last = position }
         }
         return text
     }
@@ -269,7 +263,7 @@ package struct ConsumerDocument: Encodable, Sendable {
     @ExplicitNull package var behind: UInt64?
     /// ISO 8601; null if it never acknowledged anything.
     @ExplicitNull package var acknowledgedAt: String?
-    /// The process that holds the name or held it last.
+    /// The current or last reader.
     @ExplicitNull package var reader: String?
 
     package init(_ consumer: ListedConsumer) {
@@ -293,7 +287,7 @@ private func readModels(_ request: APIRequest) async throws -> Answer {
     ])
 }
 
-/// Answers before the rows are new.
+/// Answers before the rebuild has finished.
 private func rebuildReadModel(_ request: APIRequest) async throws -> Answer {
     let (models, name) = try await readModel(of: request)
     try await models.rebuild(name)
@@ -333,7 +327,7 @@ package struct ReadModelDocument: Encodable, Sendable {
     package var isRebuilding: Bool
     package var stopped: [ReadModelStanding.Stop]
     package var problem: String?
-    /// The same in words.
+    /// A summary for people.
     package var state: String
 
     /// Compares these read models with the newest events of a cluster.
@@ -342,8 +336,7 @@ package struct ReadModelDocument: Encodable, Sendable {
     ) async throws -> [ReadModelDocument] {
         var ends: [String: FeedPosition] = [:]
         for kind in Set(models.flatMap(\.positions.keys)).sorted() {
-            ends[kind] = try await cluster.questions(about: kind, timeout: timeout).feed(.now, limit: 0, isFresh: true)
-                .position
+            ends[kind] = try await cluster.questions(about: kind, timeout: timeout).end()
         }
         return models.map { ReadModelDocument($0, ends: ends) }
     }

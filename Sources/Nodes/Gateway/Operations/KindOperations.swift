@@ -56,17 +56,17 @@ package struct KindDocument: Encodable, Sendable {
     package var kind: String
     /// The version in the program that answers; null if it does not run the kind.
     @ExplicitNull package var program: UInt32?
-    package var members: [Member]
-    package var shards: [Shard]
+    package var members: [MemberVersion]
+    package var shards: [ShardVersion]
 
-    package struct Member: Encodable, Sendable {
+    package struct MemberVersion: Encodable, Sendable {
         package var node: NodeID
         package var version: UInt32
         /// How its program differs from the one that serves under the same version.
         package var problem: String?
     }
 
-    package struct Shard: Encodable, Sendable {
+    package struct ShardVersion: Encodable, Sendable {
         package var shard: String
         /// The newest version that decided a command in the shard, after which older code cannot decide any more. Null
         /// if no node that knows it can be reached.
@@ -92,11 +92,11 @@ package struct KindDocument: Encodable, Sendable {
         for record in try await cluster.clusterMap(timeout: timeout).kinds where !StableName.isReserved(record.name) {
             let members = programs.compactMap { program in
                 program.kinds.first { $0.kind == record.name }.map {
-                    Member(node: program.node, version: $0.version, problem: $0.problem)
+                    MemberVersion(node: program.node, version: $0.version, problem: $0.problem)
                 }
             }
             let shards = try await cluster.questions(about: record.name, timeout: timeout).codes().map {
-                Shard($0.shard, $0.code)
+                ShardVersion($0.shard, $0.code)
             }
             documents.append(
                 KindDocument(kind: record.name, program: own[record.name], members: members, shards: shards))
@@ -105,7 +105,7 @@ package struct KindDocument: Encodable, Sendable {
     }
 }
 
-extension KindDocument.Shard {
+extension KindDocument.ShardVersion {
     fileprivate init(_ shard: ShardID, _ answer: Result<ShardCode, Failure>) {
         self.shard = "\(shard)"
         quarantined = []

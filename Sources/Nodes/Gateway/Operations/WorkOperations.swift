@@ -56,7 +56,7 @@ extension Parameter {
 
 /// Lists at most one full page.
 private func outbox(_ request: APIRequest) async throws -> Answer {
-    let isParkedOnly = try request.word(.parked) == "true"
+    let isParkedOnly = try request.choice(.parked) == "true"
     let limits = request.limits
     let kinds: [String]
     if let kind = request.text(.kind) {
@@ -155,9 +155,7 @@ package struct WorkDocument: Encodable, Sendable {
     package static func place(_ id: String) -> (shard: ShardID, number: UInt64)? {
         guard let dash = id.lastIndex(of: "-"), let shard = ShardID(String(id[..<dash])),
             let number = UInt64(id[id.index(after: dash)...])
-        else {
-            return nil
-        }
+        else { return nil }
         return (shard, number)
     }
 }

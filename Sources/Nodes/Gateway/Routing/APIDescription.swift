@@ -196,7 +196,7 @@ extension JSONValue {
     static let shardPattern = "[A-Za-z][A-Za-z0-9_-]{0,63}/(0|[1-9][0-9]{0,3})"
 
     static func matching(_ pattern: String) -> JSONValue { ["type": "string", "pattern": .string("^\(pattern)$")] }
-    static func oneOf(_ words: JSONValue) -> JSONValue { ["type": "string", "enum": words] }
+    static func oneOf(_ choices: JSONValue) -> JSONValue { ["type": "string", "enum": choices] }
     static func list(of item: JSONValue) -> JSONValue { ["type": "array", "items": item] }
     static func reference(_ name: String) -> JSONValue { ["$ref": .string("#/components/schemas/\(name)")] }
 

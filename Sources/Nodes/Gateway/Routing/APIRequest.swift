@@ -30,13 +30,13 @@ struct APIRequest: Sendable {
 
     func text(_ parameter: Parameter) -> String? { target.query.first { $0.name == parameter.name }?.value }
 
-    /// One of the words that the parameter's schema lists.
-    func word(_ parameter: Parameter) throws(GatewayError) -> String? {
+    /// One of the values that the parameter's schema lists.
+    func choice(_ parameter: Parameter) throws(GatewayError) -> String? {
         guard let text = text(parameter) else { return nil }
-        let words = parameter.schema["enum"]?.array?.compactMap(\.string) ?? []
-        guard words.contains(text) else {
+        let choices = parameter.schema["enum"]?.array?.compactMap(\.string) ?? []
+        guard choices.contains(text) else {
             throw .malformed(
-                "\(parameter.name) is “\(text.prefix(200))”; it must be \(words.joined(separator: " or "))")
+                "\(parameter.name) is “\(text.prefix(200))”; it must be \(choices.joined(separator: " or "))")
         }
         return text
     }
@@ -54,7 +54,7 @@ struct APIRequest: Sendable {
     func limit() throws(GatewayError) -> Int { try number(.limit).map { Int($0) } ?? Parameter.pageSize }
 
     func consistency() throws(GatewayError) -> ReadConsistency {
-        try word(.consistency).flatMap(ReadConsistency.init(rawValue:)) ?? .linearizable
+        try choice(.consistency).flatMap(ReadConsistency.init(rawValue:)) ?? .linearizable
     }
 
     // MARK: The body

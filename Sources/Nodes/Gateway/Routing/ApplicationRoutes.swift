@@ -11,7 +11,7 @@ internal import Synchronization
 /// An application's routes as operations, so that they share routing, access checks and metrics with the built-in ones.
 final class ApplicationRoutes: Sendable {
     let operations: [HTTPOperation]
-    /// Those with a fixed segment before those with a parameter in its place.
+    /// Sorted so that a fixed segment matches before a parameter.
     let routes: [Route]
     /// Created at their first use. They only read; the program's services keep the rows up to date.
     private let readModels = Mutex<[any Service]?>(nil)
