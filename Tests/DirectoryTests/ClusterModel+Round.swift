@@ -7,7 +7,7 @@ extension ClusterModel {
         rounds += 1
         for member in directory.members {
             silence[member.id] = isAlive(member.id) ? 0 : (silence[member.id] ?? 0) + 1
-            heardFor[member.id] = isAlive(member.id) ? (heardFor[member.id] ?? 0) + 1 : 0
+            reachableFor[member.id] = isAlive(member.id) ? (reachableFor[member.id] ?? 0) + 1 : 0
         }
         for offset in groups.indices { settle(offset) }
         deliverLate()
@@ -39,7 +39,7 @@ extension ClusterModel {
             nodes: directory.members.filter { alive[$0.id] != nil }.map {
                 NodeReport(
                     node: $0.id, silence: .seconds(Int64(isAlive($0.id) ? 0 : (silence[$0.id] ?? 0) + 2)),
-                    heardFor: .seconds(Int64(heardFor[$0.id] ?? 0)))
+                    reachableFor: .seconds(Int64(reachableFor[$0.id] ?? 0)))
             },
             groups: groups.compactMap(\.report), pending: pending.map(\.order))
     }

@@ -11,7 +11,7 @@ struct ClusterModel {
     /// By node id. A node without an entry has never run.
     var alive: [NodeID: Bool] = [:]
     var silence: [NodeID: Int] = [:]
-    var heardFor: [NodeID: Int] = [:]
+    var reachableFor: [NodeID: Int] = [:]
     /// Sorted by group, group 0 first.
     var groups: [ModelGroup] = []
     var pending: [(order: GroupOrder, age: Int)] = []
@@ -48,14 +48,14 @@ struct ClusterModel {
     mutating func start(_ node: NodeID) {
         alive[node] = true
         silence[node] = 0
-        heardFor[node] = 100
+        reachableFor[node] = 100
     }
 
     func isAlive(_ node: NodeID) -> Bool { alive[node] ?? false }
 
     mutating func kill(_ node: NodeID) {
         alive[node] = false
-        heardFor[node] = 0
+        reachableFor[node] = 0
         silence[node] = 0
         for offset in groups.indices {
             groups[offset].caughtUp.remove(node)
@@ -66,7 +66,7 @@ struct ClusterModel {
     mutating func revive(_ node: NodeID) {
         alive[node] = true
         silence[node] = 0
-        heardFor[node] = 0
+        reachableFor[node] = 0
     }
 
     mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &generator) < percent }

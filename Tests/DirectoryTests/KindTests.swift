@@ -258,7 +258,7 @@ struct MoveTests {
         func placed(runners: Set<NodeID>) -> [NodeID]? {
             let reports = nodes(1, 2, 3).map {
                 NodeReport(
-                    node: $0, silence: .zero, heardFor: .seconds(99), kinds: runners.contains($0) ? ["cart"] : [])
+                    node: $0, silence: .zero, reachableFor: .seconds(99), kinds: runners.contains($0) ? ["cart"] : [])
             }
             let groups = [GroupID.directory, GroupID(1)].map {
                 GroupReport(
@@ -284,7 +284,7 @@ struct MoveTests {
         func placed(runners: Set<NodeID>, silent: Set<NodeID> = [NodeID(4)]) -> [NodeID]? {
             let reports = nodes(1, 2, 3, 4).map {
                 NodeReport(
-                    node: $0, silence: silent.contains($0) ? .seconds(99) : .zero, heardFor: .seconds(99),
+                    node: $0, silence: silent.contains($0) ? .seconds(99) : .zero, reachableFor: .seconds(99),
                     kinds: runners.contains($0) ? ["cart"] : [])
             }
             let groups = [GroupID.directory, GroupID(1)].map {
@@ -318,7 +318,7 @@ struct MoveTests {
     }
 
     @Test("Timers are held from a restore until they are released, and over a checkpoint")
-    func heldTimers() throws {
+    func suspendedTimers() throws {
         var state = try DirectoryState.cluster(1)
         #expect(try state.perform(.releaseTimers) == [])
         #expect(try state.perform(.holdTimers(before: 7)) == [.timersHeld(before: 7)])

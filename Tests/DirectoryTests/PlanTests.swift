@@ -125,7 +125,7 @@ struct PlanTests {
             let reports = nodes(1, 2, 3).map {
                 NodeReport(
                     node: $0, silence: silent.contains($0) ? .seconds(3_600) : .zero,
-                    heardFor: silent.contains($0) ? .zero : .seconds(99))
+                    reachableFor: silent.contains($0) ? .zero : .seconds(99))
             }
             let groups = model.groups.compactMap(\.report).filter { directory || $0.group != .directory }
             return plan(model.directory, ClusterReport(nodes: reports, groups: groups), settings: model.settings)
@@ -161,7 +161,7 @@ struct PlanTests {
             group: GroupID(77), leader: NodeID(9), term: Term(1), configurationIndex: .zero, isSettled: true,
             voters: nodes(9), learners: [], caughtUp: nodes(9))
         report = ClusterReport(
-            nodes: report.nodes + [NodeReport(node: NodeID(9), silence: .zero, heardFor: .zero)],
+            nodes: report.nodes + [NodeReport(node: NodeID(9), silence: .zero, reachableFor: .zero)],
             groups: report.groups + [stranger],
             pending: [
                 GroupOrder(

@@ -35,13 +35,13 @@ import Testing
     }
 
     @Test func `a page of events is read as it was written, and refused when cut short`() throws {
-        let place = LogCursor(index: LogIndex(5), term: Term(3), passed: 1)
+        let cursor = LogCursor(index: LogIndex(5), term: Term(3), passed: 1)
         let event = FeedEvent(
-            entity: [97], revision: 4, place: place, event: Array("{}".utf8), requestKey: nil, caller: "alice",
+            entity: [97], revision: 4, cursor: cursor, event: Array("{}".utf8), requestKey: nil, caller: "alice",
             recordedAt: WallTime(milliseconds: -1))
         var keyed = event
         keyed.requestKey = [98]
-        let page = FeedPage(events: [event, keyed], through: place, isLast: true, standing: .trimmed)
+        let page = FeedPage(events: [event, keyed], through: cursor, isLast: true, status: .trimmed)
         let bytes = page.encoded()
         #expect(try FeedPage(encoded: bytes) == page)
         for count in bytes.indices {

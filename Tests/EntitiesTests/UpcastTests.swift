@@ -27,13 +27,13 @@ import Testing
         throws
     {
         #expect(
-            try upcasts.today(Array(event.utf8), of: version).map { String(decoding: $0, as: UTF8.self) } == expected)
+            try upcasts.upcast(Array(event.utf8), of: version).map { String(decoding: $0, as: UTF8.self) } == expected)
     }
 
     @Test func `an event can be read as any later version has it`() throws {
         let event = Array(#"{"added":{"sku":"a"}}"#.utf8)
         let forms = try (1...4).map {
-            try upcasts.today(event, of: 1, for: $0).map { String(decoding: $0, as: UTF8.self) }
+            try upcasts.upcast(event, of: 1, for: $0).map { String(decoding: $0, as: UTF8.self) }
         }
         let second = #"{"itemAdded":{"sku":"a","quantity":1}}"#
         #expect(forms == [[#"{"added":{"sku":"a"}}"#], [second], [second], [#"{"put":{"sku":"a","quantity":1}}"#]])
@@ -49,13 +49,13 @@ import Testing
     @Test func `a change that throws names its event`() throws {
         struct Lost: Error {}
         let upcasts: Upcasts = [.change("added", in: 2) { _ in throw Lost() }]
-        let error = #expect(throws: JSONError.self) { try upcasts.today(Array(#"{"added":{}}"#.utf8), of: 1) }
+        let error = #expect(throws: JSONError.self) { try upcasts.upcast(Array(#"{"added":{}}"#.utf8), of: 1) }
         #expect(error?.description.contains("“added” in version 2") ?? false)
     }
 
     @Test func `a change that makes what JSON cannot say is an error, not a null`() throws {
         let upcasts: Upcasts = [.change("added", in: 2) { $0["price"] = .number(.nan) }]
-        let error = #expect(throws: JSONError.self) { try upcasts.today(Array(#"{"added":{}}"#.utf8), of: 1) }
+        let error = #expect(throws: JSONError.self) { try upcasts.upcast(Array(#"{"added":{}}"#.utf8), of: 1) }
         #expect(error?.code == .notANumber, "\(String(describing: error))")
     }
 
@@ -63,7 +63,7 @@ import Testing
         event: String
     ) throws {
         let upcasts: Upcasts = [.rename("added", to: "put", in: 2)]
-        #expect(try upcasts.today(Array(event.utf8), of: 1) == [Array(#"{"put":{}}"#.utf8)])
+        #expect(try upcasts.upcast(Array(event.utf8), of: 1) == [Array(#"{"put":{}}"#.utf8)])
     }
 
     private struct Versioned: Entity {

@@ -72,7 +72,7 @@ extension FuzzTarget {
     private static var handshakes: [HandshakeMessage] {
         let cluster = UniqueID.zero
         let starts = StartHistory(count: 7, processes: [.random(), .random(), .random()])
-        let identity = Identity(
+        let identity = HandshakeIdentity(
             cluster: .random(), node: NodeID(3), file: cluster, starts: starts, address: "127.0.0.1:7400")
         return [
             .hello(Hello(role: .peerMain, identity: identity, expected: NodeID(2))),
@@ -134,7 +134,7 @@ extension FuzzTarget {
                 GroupID(4),
                 CheckpointPiece(index: LogIndex(6), term: Term(2), digest: 1, total: 10, offset: 2, bytes: [1, 2, 3])),
             .checkpointProgress(GroupID(4), index: LogIndex(6), bytes: 5),
-            .checkpointHeld(GroupID(4), index: LogIndex(6)), .control(Array(#"{"reportsWanted":{}}"#.utf8)),
+            .checkpointWritten(GroupID(4), index: LogIndex(6)), .control(Array(#"{"reportsWanted":{}}"#.utf8)),
         ]
     }
 

@@ -85,7 +85,7 @@ import Testing
             let otherKind = try await HTTPAnswer.to("GET", "/v1/events/note?after=\(position)", at: address)
             #expect(otherKind.status == 409 && otherKind.errorCode == "position-of-another-history", "\(otherKind)")
             var ahead = try FeedPosition(position)
-            ahead.places = ahead.places.map { $0.map { LogCursor(index: $0.index + 1_000, term: $0.term) } }
+            ahead.cursors = ahead.cursors.map { $0.map { LogCursor(index: $0.index + 1_000, term: $0.term) } }
             let beyond = try await feed("?after=\(ahead)", at: address)
             #expect(beyond.status == 409, "\(beyond)")
             for (path, body) in [

@@ -75,13 +75,13 @@ import Testing
 
     @Test func `the same code finds nothing`() throws {
         let (review, found) = try review(KindRuntime(Counter.self))
-        #expect(!review.isHarmful && review.remade == 0 && review.entities == 1 && found.isSound)
+        #expect(!review.isHarmful && review.rebuilt == 0 && review.entities == 1 && found.isSound)
     }
 
     @Test func `what a raised version changes is reported as harmless`() throws {
         Tens.version = 2
         let (review, found) = try review(KindRuntime(Tens.self))
-        #expect(!review.isHarmful && review.remade == 1 && review.differing == 1 && found.isSound)
+        #expect(!review.isHarmful && review.rebuilt == 1 && review.differing == 1 && found.isSound)
         #expect(review.difference?.contains(#"{"balance":50}, and its events make {"balance":5}"#) ?? false)
     }
 

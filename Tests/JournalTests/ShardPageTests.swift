@@ -136,7 +136,7 @@ import Testing
                 var isLast = false
                 while !isLast {
                     let page = try feedPage(reader, selection, through: LogIndex(19))
-                    #expect(page.standing == .there && page.events.count <= Int(limit))
+                    #expect(page.status == .there && page.events.count <= Int(limit))
                     found += page.events
                     selection.start = .after(page.through)
                     isLast = page.isLast
@@ -151,14 +151,14 @@ import Testing
         let file = try feed(folder)
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close(); try? file.close() }
-        func standing(_ index: UInt64, _ term: UInt64) throws -> FeedPage {
+        func status(_ index: UInt64, _ term: UInt64) throws -> FeedPage {
             let cursor = LogCursor(index: LogIndex(index), term: Term(term))
             return try feedPage(reader, EventSelection(start: .after(cursor), limit: 1), through: LogIndex(20))
         }
-        #expect(try standing(5, 5).standing == .there)
-        #expect(try standing(5, 4).standing == .otherLog)
-        #expect(try standing(0, 0).standing == .there)
-        #expect(try standing(30, 30).standing == .otherLog)
+        #expect(try status(5, 5).status == .there)
+        #expect(try status(5, 4).status == .otherLog)
+        #expect(try status(0, 0).status == .there)
+        #expect(try status(30, 30).status == .otherLog)
     }
 
     @Test func `a page reads no entry behind its last event`() throws {

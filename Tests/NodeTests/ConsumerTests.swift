@@ -13,7 +13,7 @@ import Testing
 @Suite struct ConsumerRecordTests {
     private func position(_ places: [UInt64?], history: UInt64 = 7) -> FeedPosition {
         var position = FeedPosition(history: history, shards: places.count)
-        position.places = places.map { $0.map { LogCursor(index: LogIndex($0), term: Term(1)) } }
+        position.cursors = places.map { $0.map { LogCursor(index: LogIndex($0), term: Term(1)) } }
         return position
     }
 
@@ -104,7 +104,7 @@ import Testing
             let decision = try command.decide(record, in: context)
             for event in decision.events { record.apply(event) }
             if let text = record.position {
-                for (shard, cursor) in try FeedPosition(text).places.enumerated() {
+                for (shard, cursor) in try FeedPosition(text).cursors.enumerated() {
                     while given[shard].contains(whole[shard] + 1) { whole[shard] += 1 }
                     let through = cursor?.index.rawValue ?? 0
                     if through > whole[shard] {
@@ -154,10 +154,10 @@ import Testing
                 where other != index && !readers[other].isDead && readers[other].part.next > now {
                     if readers[other].part.shards.contains(shard) { Issue.record("shard \(shard) has two readers") }
                 }
-                let next = (cursor.places[shard]?.index.rawValue ?? 0) + 1
+                let next = (cursor.cursors[shard]?.index.rawValue ?? 0) + 1
                 if next <= Self.events {
                     given[shard].insert(next)
-                    cursor.places[shard] = LogCursor(index: LogIndex(next), term: Term(1))
+                    cursor.cursors[shard] = LogCursor(index: LogIndex(next), term: Term(1))
                     readers[index].cursor = cursor
                 }
                 if Int.random(in: 0..<5, using: &random) == 0 {
@@ -173,7 +173,8 @@ import Testing
         for index in readers.indices { readers[index].hangsUntil = 0 }
         for _ in 0..<800 { try step(isCalm: true) }
         #expect(given.allSatisfy { $0.count == Int(Self.events) })
-        #expect(try FeedPosition(try #require(record.position)).places.allSatisfy { $0?.index.rawValue == Self.events })
+        #expect(
+            try FeedPosition(try #require(record.position)).cursors.allSatisfy { $0?.index.rawValue == Self.events })
         let alive = readers.filter { !$0.isDead }.map(\.part.shards.count)
         #expect(
             alive.reduce(0, +) == Self.shards && (alive.max() ?? 0) - (alive.min() ?? 0) <= 1,

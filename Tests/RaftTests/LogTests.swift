@@ -76,10 +76,10 @@ import Testing
     @Test("A batch counts as far as the log went when it was submitted") func marks() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
         durability.countOutput()
-        let settled1 = durability.confirm(PersistenceMark(sequence: 1, lastIndex: LogIndex(5), incarnation: 1))
+        let settled1 = durability.confirm(PersistencePoint(sequence: 1, lastIndex: LogIndex(5), incarnation: 1))
         #expect(settled1)
         #expect(durability.index == LogIndex(5))
-        let settled2 = durability.confirm(PersistenceMark(sequence: 1, lastIndex: LogIndex(9), incarnation: 1))
+        let settled2 = durability.confirm(PersistencePoint(sequence: 1, lastIndex: LogIndex(9), incarnation: 1))
         #expect(!settled2)
         #expect(durability.index == LogIndex(5))
     }
@@ -87,12 +87,12 @@ import Testing
     @Test("An entry that was cut off and came back is not durable by its first life") func secondLife() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
         durability.countOutput()  // 4 and 5
-        let first = PersistenceMark(sequence: durability.sequence, lastIndex: LogIndex(5), incarnation: 1)
+        let first = PersistencePoint(sequence: durability.sequence, lastIndex: LogIndex(5), incarnation: 1)
         durability.countTruncation(from: LogIndex(5))
         durability.countOutput()  // another 5
         durability.countTruncation(from: LogIndex(5))
         durability.countOutput()  // the first 5 again
-        let second = PersistenceMark(sequence: durability.sequence, lastIndex: LogIndex(5), incarnation: 1)
+        let second = PersistencePoint(sequence: durability.sequence, lastIndex: LogIndex(5), incarnation: 1)
         let settled3 = durability.confirm(first)
         #expect(settled3)
         #expect(durability.index == LogIndex(4))
@@ -105,7 +105,8 @@ import Testing
         var durability = Durability(index: LogIndex(3), incarnation: 1)
         durability.countOutput()
         for sequence: UInt64 in [1, 900] {
-            let isNews = durability.confirm(PersistenceMark(sequence: sequence, lastIndex: LogIndex(9), incarnation: 2))
+            let isNews = durability.confirm(
+                PersistencePoint(sequence: sequence, lastIndex: LogIndex(9), incarnation: 2))
             #expect(!isNews && durability.index == LogIndex(3))
         }
     }
@@ -114,7 +115,7 @@ import Testing
         var durability = Durability(index: LogIndex(9), incarnation: 1)
         durability.countTruncation(from: LogIndex(7))
         #expect(durability.index == LogIndex(6))
-        let settled5 = durability.confirm(PersistenceMark(sequence: 1, lastIndex: LogIndex(6), incarnation: 1))
+        let settled5 = durability.confirm(PersistencePoint(sequence: 1, lastIndex: LogIndex(6), incarnation: 1))
         #expect(settled5)
         #expect(durability.index == LogIndex(6))
     }

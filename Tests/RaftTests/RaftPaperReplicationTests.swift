@@ -118,7 +118,7 @@ import Testing
         let follower = Subject(2, of: [1, 2, 3], terms: [1], term: 1)
         let first = log([1, 2, 2])
         follower.receive(.append(term: 2, after: 1, of: 1, Array(first[1...])), from: 1)
-        let mark = follower.persistenceMark
+        let mark = follower.persistencePoint
         let second = log([1, 3, 3])
         let outputs = follower.receive(.append(term: 3, after: 1, of: 1, Array(second[1...])), from: 3)
         #expect(outputs.truncateFrom == LogIndex(2) && outputs.entries.count == 2)
@@ -332,7 +332,7 @@ import Testing
     @Test("§7 A batch from before the checkpoint does not make it durable") func lateBatchBeforeInstall() {
         let follower = Subject(2, of: [1, 2, 3], terms: [1], term: 1, commit: 1)
         follower.receive(.append(term: 1, after: 1, of: 1, Array(log([1, 1, 1])[1...])), from: 1)
-        let mark = follower.persistenceMark
+        let mark = follower.persistencePoint
         follower.receive(.snapshot(SnapshotOffer(term: Term(2), snapshot: point(9, 2))), from: 3)
         #expect(follower.does { $0.persisted(mark, now: at(2), into: &$1) }.said == [])
         #expect(follower.durableIndex == LogIndex(1))

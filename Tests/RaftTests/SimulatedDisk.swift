@@ -15,7 +15,7 @@ struct SimulatedDisk {
     struct Batch {
         var operations: [Operation] = []
         var messages: [Outputs.Addressed] = []
-        var mark: PersistenceMark?
+        var mark: PersistencePoint?
         var isEmpty: Bool { operations.isEmpty && messages.isEmpty }
     }
 

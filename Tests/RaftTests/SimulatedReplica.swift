@@ -94,7 +94,7 @@ struct SimulatedReplica {
 
     private mutating func submit() {
         guard inFlight == nil, !gathering.isEmpty, let group = raft else { return }
-        gathering.mark = group.persistenceMark
+        gathering.mark = group.persistencePoint
         inFlight = gathering
         gathering = SimulatedDisk.Batch()
     }

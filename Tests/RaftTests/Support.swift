@@ -57,7 +57,7 @@ final class Subject {
 
     @discardableResult
     func persisted(_ now: Instant = at(1)) -> Outputs {
-        does { $0.persisted($0.persistenceMark, now: now, into: &$1) }
+        does { $0.persisted($0.persistencePoint, now: now, into: &$1) }
     }
 
     @discardableResult

@@ -17,7 +17,7 @@ struct MadeUpFeed {
 
     init(batches count: Int) {
         var position = FeedPosition(history: 7, shards: Self.shards)
-        for shard in 0..<Self.shards { position.places[shard] = LogCursor(index: .zero, term: .zero) }
+        for shard in 0..<Self.shards { position.cursors[shard] = LogCursor(index: .zero, term: .zero) }
         var revisions: [String: UInt64] = [:]
         for number in 1...count {
             let start = position
@@ -38,7 +38,7 @@ struct MadeUpFeed {
                                     event: Array(#"{"incremented":{"by":\#(number * amount)}}"#.utf8),
                                     requestKey: nil, recordedAt: .zero)))
                     }
-                    position.places[shard] = place
+                    position.cursors[shard] = place
                 }
             }
             batches.append((start, FeedBatch(events: items, position: position)))

@@ -92,10 +92,10 @@ import Testing
         #expect(written.stopped.keys.sorted() == [1])
         #expect(written.stopped[1]?.item.event.revision == 3)
         #expect(
-            written.position.places[0] == batch.position.places[0]
-                && written.position.places[2] == batch.position.places[2])
+            written.position.cursors[0] == batch.position.cursors[0]
+                && written.position.cursors[2] == batch.position.cursors[2])
         // The rows contain everything up to the previous entry, and nothing of the next one.
-        #expect(written.position.places[1] == batch.events.first { $0.shard == 1 }?.event.place)
+        #expect(written.position.cursors[1] == batch.events.first { $0.shard == 1 }?.event.cursor)
         #expect(try await file.writer.read { try $0.sums() } == ["e01": 6, "e11": 3, "e21": 6])
         #expect(try await file.stoppedShards(of: "counter") == [1])
 

@@ -156,7 +156,8 @@ import Testing
 @Suite struct HandshakeChecksTests {
     let own = HandshakeMessageTests.identity
 
-    private func refusal(_ role: Hello.Role, expected: NodeID? = nil, _ change: (inout Identity) -> Void) -> Rejection
+    private func refusal(_ role: Hello.Role, expected: NodeID? = nil, _ change: (inout HandshakeIdentity) -> Void)
+        -> Rejection
         .Code?
     {
         var theirs = own
@@ -187,7 +188,7 @@ import Testing
 
     @Test("A node that has not joined yet is no peer to anyone")
     func blank() {
-        let blank = Identity(
+        let blank = HandshakeIdentity(
             cluster: nil, node: nil, file: UniqueID(high: 1, low: 1), starts: StartHistory(count: 1), address: "")
         #expect(blank.refusal(of: Hello(role: .peerMain, identity: own))?.code == .notReady)
         #expect(blank.refusal(of: Hello(role: .client, identity: .client())) == nil)

@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastTransport
 
 @Suite struct HandshakeMessageTests {
-    static let identity = Identity(
+    static let identity = HandshakeIdentity(
         cluster: UniqueID(high: 0x0102_0304_0506_0708, low: 0x090A_0B0C_0D0E_0F10), node: NodeID(7),
         file: UniqueID(high: 0x1112_1314_1516_1718, low: 0x191A_1B1C_1D1E_1F20),
         starts: StartHistory(
@@ -22,7 +22,7 @@ import Testing
         .hello(
             Hello(
                 role: .joiner,
-                identity: Identity(
+                identity: HandshakeIdentity(
                     cluster: nil, node: nil, file: UniqueID(high: 1, low: 2), starts: StartHistory(count: 1),
                     address: "[::1]:7400"))),
         .welcome(Welcome(version: 1, identity: identity)),
@@ -46,7 +46,7 @@ import Testing
         "More earlier starts than are kept, or than there were, are refused",
         arguments: [(300, 16), (300, 255), (2, 2), (1, 1), (0, 1)] as [(UInt64, Int)])
     func tooManyStarts(count: UInt64, earlier: Int) {
-        var identity = Identity.client()
+        var identity = HandshakeIdentity.client()
         identity.starts = StartHistory(count: count)
         var bytes = HandshakeMessage.welcome(Welcome(version: 1, identity: identity)).encoded()
         bytes[bytes.count - 1] = UInt8(earlier)

@@ -36,7 +36,7 @@ actor Network {
         settings: TransportSettings = Network.settings
     ) async throws -> TestNode {
         let node = TestNode(
-            Identity(
+            HandshakeIdentity(
                 cluster: cluster, node: NodeID(id), file: UniqueID(high: 1, low: UInt64(id)),
                 starts: StartHistory(count: start),
                 address: "127.0.0.1:\(port)"),
@@ -178,7 +178,7 @@ final class TestNode: Observed, TransportDelegate, CustomStringConvertible {
     var turns = 0
     /// Called for every hello; nil to accept it.
     var refuse: ((Hello) -> Rejection?)?
-    var doubt: ((Identity) -> Rejection?)?
+    var doubt: ((HandshakeIdentity) -> Rejection?)?
     var onFrame: (() -> Void)?
     /// Whether the transport is calling, during which it must not be called.
     var isInside = false
@@ -189,7 +189,7 @@ final class TestNode: Observed, TransportDelegate, CustomStringConvertible {
     private let makeTransport: (TestNode) -> Transport
     private(set) lazy var transport = makeTransport(self)
 
-    init(_ identity: Identity, loop: any EventLoop, settings: TransportSettings, log: Log) {
+    init(_ identity: HandshakeIdentity, loop: any EventLoop, settings: TransportSettings, log: Log) {
         logger = Logger(label: "node") { _ in log }
         let logger = logger
         makeTransport = {
@@ -223,7 +223,7 @@ final class TestNode: Observed, TransportDelegate, CustomStringConvertible {
     }
 
     func admit(_ hello: Hello) -> Admission { refuse?(hello).map { .reject($0) } ?? .welcome }
-    func meet(_ identity: Identity) -> Rejection? { doubt?(identity) }
+    func meet(_ identity: HandshakeIdentity) -> Rejection? { doubt?(identity) }
 
     func peerConnected(_ node: NodeID, startCounter: UInt64, version: UInt16, direction: PeerDirection) {
         record(.up(node.rawValue, start: startCounter, direction))

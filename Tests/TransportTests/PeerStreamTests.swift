@@ -329,7 +329,7 @@ private func pair(_ network: isolated Network) async throws -> (TestNode, TestNo
 }
 
 func hello(_ role: Hello.Role, node: UInt32, start: UInt64, versions: ClosedRange<UInt16> = 2...2) -> ByteBuffer {
-    let identity = Identity(
+    let identity = HandshakeIdentity(
         cluster: Network.cluster, node: NodeID(node), file: UniqueID(high: 1, low: UInt64(node)),
         starts: StartHistory(count: start),
         address: "")
@@ -360,7 +360,7 @@ private final class HandMadeNode {
         self.accepting = accepting
         let welcome = Welcome(
             version: 2,
-            identity: Identity(
+            identity: HandshakeIdentity(
                 cluster: Network.cluster, node: NodeID(id), file: UniqueID(high: 1, low: UInt64(id)),
                 starts: StartHistory(count: 1),
                 address: ""))

@@ -178,7 +178,7 @@ import Testing
         for use in [CertificateAuthority.Use.client, .node(hosts: ["10.1.2.3"])] {
             try await Network.run { network in
                 let node = try await network.node(1, settings: certified(try stage.make("node")))
-                let identity = Identity(
+                let identity = HandshakeIdentity(
                     cluster: Network.cluster, node: NodeID(2), file: UniqueID(high: 1, low: 2),
                     starts: StartHistory(count: 1), address: "127.0.0.1:7")
                 for role in [Hello.Role.peerMain, .peerBulk] {
@@ -322,8 +322,8 @@ import Testing
 
 /// Takes what comes.
 private final class Witness: ConnectionOwner {
-    let identity: Identity
-    init(_ identity: Identity) { self.identity = identity }
+    let identity: HandshakeIdentity
+    init(_ identity: HandshakeIdentity) { self.identity = identity }
     func admit(_ hello: Hello, on connection: Connection) -> Admission { .welcome }
     func accepted(_ hello: Hello, on connection: Connection) {}
     func opened(_ connection: Connection, _ welcome: Welcome) { Issue.record("an intruder was welcomed") }

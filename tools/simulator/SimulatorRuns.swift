@@ -49,7 +49,7 @@ struct SimulatorRuns {
         }
     }
 
-    private static func seeds(_ count: UInt64, from first: UInt64, load: AuthorLoad?, with fault: SimulatedFault? = nil)
+    private static func seeds(_ count: UInt64, from first: UInt64, load: EntityLoad?, with fault: SimulatedFault? = nil)
     {
         var campaign = Campaign()
         let start = ContinuousClock.now

@@ -233,7 +233,7 @@ extension DirectoryState {
         let nodes = members.map { member in
             let report = NodeReport(
                 node: member.id, silence: member.status == .up ? .zero : settings.replaceAfter,
-                heardFor: settings.steadyAfter, kinds: isRun && !runs(member.id) ? Set(kinds.map(\.name)) : nil)
+                reachableFor: settings.steadyAfter, kinds: isRun && !runs(member.id) ? Set(kinds.map(\.name)) : nil)
             return NodeView(member, report, settings)
         }
         var next = self

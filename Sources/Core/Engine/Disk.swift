@@ -43,7 +43,7 @@ struct Disk {
         (current, writingSince) = (exchange(&after, with: AfterWrite()), now)
         // The next batch will be of about the same size.
         let count = batch.operations.count
-        after.marks.reserveCapacity(count)
+        after.points.reserveCapacity(count)
         return exchange(&batch, with: WriteBatch(reserving: count))
     }
 
@@ -68,8 +68,8 @@ struct Disk {
 
 /// What to do once a batch is durable.
 struct AfterWrite {
-    /// How far each group's outputs are in the batch. A group may come twice; the later mark includes the earlier.
-    var marks: [(group: GroupID, mark: PersistenceMark)] = []
+    /// How far each group's outputs are in the batch. A group may come twice; the later point includes the earlier.
+    var points: [(group: GroupID, point: PersistencePoint)] = []
     var checkpoints: [(group: GroupID, index: LogIndex)] = []
     var installations: [(group: GroupID, index: LogIndex)] = []
     /// Parts of incoming checkpoints, by the checkpoint's digest.

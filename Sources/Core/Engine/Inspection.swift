@@ -30,7 +30,7 @@ extension Engine {
                     // The window never begins behind the commit index.
                     checksum: replica.raft.checksum(at: commit) ?? 0, lastIndex: replica.raft.lastIndex,
                     lastTerm: replica.raft.lastTerm, configurationIndex: replica.raft.configurationIndex,
-                    isQuiescent: replica.raft.isQuiescent, incarnation: replica.raft.persistenceMark.incarnation))
+                    isQuiescent: replica.raft.isQuiescent, incarnation: replica.raft.persistencePoint.incarnation))
         }
     }
 
@@ -69,7 +69,7 @@ extension Engine {
         guard let replica = directoryReplica, replica.servingTerm != nil, let directory = replica.directory?.committed
         else { return [] }
         let report = clusterReport()
-        var lines = report.nodes.map { "node \($0.node): silent for \($0.silence), heard for \($0.heardFor)" }
+        var lines = report.nodes.map { "node \($0.node): silent for \($0.silence), heard for \($0.reachableFor)" }
         lines += report.groups.map { "group \($0.group) reports \($0)" }
         lines += report.pending.map { "under way: \($0)" }
         lines += directory.shards.map { "\($0.name) wants \($0.replicas), reported \($0.reported)" }

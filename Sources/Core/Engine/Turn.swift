@@ -108,11 +108,11 @@ extension Engine {
 
     /// Once the next batch is durable, the group learns that everything up to now is.
     private func awaitPersistence(of replica: Replica) {
-        let mark = replica.raft.persistenceMark
-        if let last = disk.after.marks.indices.last, disk.after.marks[last].group == replica.group {
-            disk.after.marks[last].mark = mark
+        let point = replica.raft.persistencePoint
+        if let last = disk.after.points.indices.last, disk.after.points[last].group == replica.group {
+            disk.after.points[last].point = point
         } else {
-            disk.after.marks.append((replica.group, mark))
+            disk.after.points.append((replica.group, point))
         }
     }
 
@@ -129,9 +129,9 @@ extension Engine {
         let waiting = disk.completed()
         for span in waiting.spans { span.end(nil) }
         for item in waiting.messages { send(item.message, of: item.group, to: item.to) }
-        for item in waiting.marks {
+        for item in waiting.points {
             guard let replica = replica(item.group) else { continue }
-            step(replica) { raft, outputs in raft.persisted(item.mark, now: now, into: &outputs) }
+            step(replica) { raft, outputs in raft.persisted(item.point, now: now, into: &outputs) }
         }
         for read in waiting.reads where reads.contains(read.token) { outputs.reads.append(read) }
         for item in waiting.checkpoints { checkpointWritten(item.group, item.index) }

@@ -29,7 +29,8 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
     /// Converts an event of `version` to the current version: usually to one event, to several if it was split, to none
     /// if it was dropped.
     /// - Parameter newest: converts to this version instead.
-    package func today(_ event: [UInt8], of version: UInt32, for newest: UInt32 = .max) throws(JSONError) -> [[UInt8]] {
+    package func upcast(_ event: [UInt8], of version: UInt32, for newest: UInt32 = .max) throws(JSONError) -> [[UInt8]]
+    {
         func isDue(_ step: Upcast) -> Bool { step.version > version && step.version <= newest }
         guard steps.contains(where: { isDue($0) && $0.mayConcern(event) }) else { return [event] }
         var events = [try JSONValue.parse(event)]
@@ -91,7 +92,7 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
 }
 
 /// Upcasts a shard's events to the version of the kind's code that serves it.
-package struct EventForm: Sendable {
+package struct EventUpcaster: Sendable {
     private let upcasts: Upcasts
     package let version: UInt32
 
@@ -103,7 +104,7 @@ package struct EventForm: Sendable {
 
     /// See `Upcasts.today`.
     package func read(_ event: [UInt8], of version: UInt32) throws(JSONError) -> [[UInt8]] {
-        try upcasts.today(event, of: version, for: self.version)
+        try upcasts.upcast(event, of: version, for: self.version)
     }
 
     /// See `Upcasts.stored`.
@@ -191,7 +192,7 @@ extension Entity {
     {
         guard version < self.version else { return [try coder.decode(event)] }
         var events: [Event] = []
-        for event in try upcasts.today(event, of: version) { events.append(try coder.decode(event)) }
+        for event in try upcasts.upcast(event, of: version) { events.append(try coder.decode(event)) }
         return events
     }
 }

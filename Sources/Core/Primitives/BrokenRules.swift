@@ -44,13 +44,13 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let forgetSessionsAtCheckpoint = BrokenRules(20)
     package static let forgetKeysAtCheckpoint = BrokenRules(21)
     package static let executeExpiredSession = BrokenRules(22)
-    package static let tellUncommitted = BrokenRules(23)
+    package static let showUncommitted = BrokenRules(23)
     package static let decideRetryAgain = BrokenRules(24)
     package static let acceptOtherPayload = BrokenRules(25)
     package static let keepLostProposals = BrokenRules(26)
     package static let forgetReplyAtOnce = BrokenRules(27)
     package static let forgetIDsAtSnapshot = BrokenRules(28)
-    package static let takeAnyPlace = BrokenRules(29)
+    package static let acceptAnyEpoch = BrokenRules(29)
 
     // Engine and directory.
     package static let calledNotCommitted = BrokenRules(30)
@@ -86,7 +86,7 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
 
     // Messages, timers and effects.
     package static let forgetWork = BrokenRules(64)
-    package static let forgetLanes = BrokenRules(65)
+    package static let forgetChannels = BrokenRules(65)
     package static let sendUnnumbered = BrokenRules(66)
     package static let followUpApart = BrokenRules(67)
     package static let acknowledgeEarly = BrokenRules(69)

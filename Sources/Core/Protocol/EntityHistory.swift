@@ -50,7 +50,7 @@ public struct EventPage: Codable, Hashable, Sendable {
     }
 }
 
-/// An event of an entity, and its place in the log.
+/// An event of an entity, and its position in the log.
 public struct EntityEvent: Codable, Hashable, Sendable {
     public var revision: UInt64
     public var index: LogIndex

@@ -1,11 +1,11 @@
 public import HoldfastPrimitives
 
-/// A place in a shard's log. The term shows whether it is still the same log, as a restore may have replaced it.
+/// A position in a shard's log. The term shows whether it is still the same log, as a restore may have replaced it.
 public struct LogCursor: Hashable, Sendable {
     public var index: LogIndex
     /// The term of the entry at `index`.
     public var term: Term
-    /// How many events of the next entry are before this place.
+    /// How many events of the next entry are before this cursor.
     public var passed: UInt32
 
     public init(index: LogIndex, term: Term, passed: UInt32 = 0) {
@@ -20,7 +20,7 @@ public struct EventSelection: Hashable, Sendable {
     public enum Start: Hashable, Sendable {
         /// From the oldest event that is kept.
         case oldest
-        /// After this place.
+        /// After this cursor.
         case after(LogCursor)
         /// No events, only the end of the log.
         case end
@@ -50,9 +50,9 @@ public struct EventSelection: Hashable, Sendable {
 public struct FeedPage: Hashable, Sendable {
     public enum CursorStatus: UInt8, Hashable, Sendable {
         case there = 0
-        /// The next events have been trimmed: `through` is the place before the oldest entry.
+        /// The next events have been trimmed: `through` is the cursor before the oldest entry.
         case trimmed = 1
-        /// This log has a different entry at the requested place, or is shorter.
+        /// This log has a different entry at the requested cursor, or is shorter.
         case otherLog = 2
     }
 
@@ -61,22 +61,22 @@ public struct FeedPage: Hashable, Sendable {
     public var through: LogCursor
     /// Whether there were no more entries.
     public var isLast: Bool
-    public var standing: CursorStatus
+    public var status: CursorStatus
 
-    public init(events: [FeedEvent] = [], through: LogCursor, isLast: Bool, standing: CursorStatus = .there) {
+    public init(events: [FeedEvent] = [], through: LogCursor, isLast: Bool, status: CursorStatus = .there) {
         self.events = events
         self.through = through
         self.isLast = isLast
-        self.standing = standing
+        self.status = status
     }
 }
 
-/// An event of a shard, and its place in the log.
+/// An event of a shard, and its position in the log.
 public struct FeedEvent: Hashable, Sendable {
     public var entity: [UInt8]
     public var revision: UInt64
-    public var place: LogCursor
-    /// The event as JSON, in the form of the code that serves the shard. A split event is several, with one place.
+    public var cursor: LogCursor
+    /// The event as JSON, in the form of the code that serves the shard. A split event is several, with one cursor.
     public var event: [UInt8]
     /// The version of the code that has this form.
     public var version: UInt32
@@ -88,13 +88,13 @@ public struct FeedEvent: Hashable, Sendable {
     public var recordedAt: WallTime
 
     public init(
-        entity: [UInt8], revision: UInt64, place: LogCursor, event: [UInt8], version: UInt32 = 1, requestKey: [UInt8]?,
+        entity: [UInt8], revision: UInt64, cursor: LogCursor, event: [UInt8], version: UInt32 = 1, requestKey: [UInt8]?,
         caller: String? = nil, recordedAt: WallTime
     ) {
         self.version = version
         self.entity = entity
         self.revision = revision
-        self.place = place
+        self.cursor = cursor
         self.event = event
         self.requestKey = requestKey
         self.caller = caller
@@ -107,19 +107,19 @@ package struct FeedPageWriter {
     private var writer = ByteWriter(reserving: 4_096)
     package private(set) var count = 0
 
-    /// Standing, place, last flag and count, which are known only at the end.
+    /// Status, cursor, last flag and count, which are known only at the end.
     private static let headBytes = 26
 
     package init() { writer.append(raw: repeatElement(0, count: Self.headBytes)) }
 
     package mutating func add(
-        entity: UnsafeRawBufferPointer, revision: UInt64, place: LogCursor, recordedAt: Int64,
+        entity: UnsafeRawBufferPointer, revision: UInt64, cursor: LogCursor, recordedAt: Int64,
         requestKey: UnsafeRawBufferPointer,
         event: UnsafeRawBufferPointer, version: UInt32, caller: String
     ) {
         writer.writeShort(entity)
         writer.write(revision)
-        writer.write(place)
+        writer.write(cursor)
         writer.write(recordedAt)
         // Empty without a key.
         writer.writeShort(requestKey)
@@ -130,11 +130,11 @@ package struct FeedPageWriter {
         count += 1
     }
 
-    package consuming func finish(through place: LogCursor, isLast: Bool, standing: FeedPage.CursorStatus) -> [UInt8] {
-        writer.patch(standing.rawValue, at: 0)
-        writer.patch(place.index.rawValue, at: 1)
-        writer.patch(place.term.rawValue, at: 9)
-        writer.patch(place.passed, at: 17)
+    package consuming func finish(through cursor: LogCursor, isLast: Bool, status: FeedPage.CursorStatus) -> [UInt8] {
+        writer.patch(status.rawValue, at: 0)
+        writer.patch(cursor.index.rawValue, at: 1)
+        writer.patch(cursor.term.rawValue, at: 9)
+        writer.patch(cursor.passed, at: 17)
         writer.patch(UInt8(isLast ? 1 : 0), at: 21)
         writer.patch(UInt32(count), at: 22)
         return writer.bytes
@@ -149,33 +149,33 @@ extension FeedPage {
                 event.event.withUnsafeBytes { text in
                     (event.requestKey ?? []).withUnsafeBytes { key in
                         writer.add(
-                            entity: entity, revision: event.revision, place: event.place,
+                            entity: entity, revision: event.revision, cursor: event.cursor,
                             recordedAt: event.recordedAt.milliseconds, requestKey: key,
                             event: text, version: event.version, caller: event.caller ?? "")
                     }
                 }
             }
         }
-        return writer.finish(through: through, isLast: isLast, standing: standing)
+        return writer.finish(through: through, isLast: isLast, status: status)
     }
 
     public init(encoded bytes: [UInt8]) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         let number = try reader.read(UInt8.self)
-        guard let standing = CursorStatus(rawValue: number) else {
+        guard let status = CursorStatus(rawValue: number) else {
             throw MalformedBytes("a page of events cannot be \(number)")
         }
-        self.init(through: try reader.readPlace(), isLast: try reader.read(UInt8.self) != 0, standing: standing)
+        self.init(through: try reader.readLogCursor(), isLast: try reader.read(UInt8.self) != 0, status: status)
         for _ in 0..<(try reader.read(UInt32.self)) {
-            let (entity, revision, place) = (
-                try reader.readShort(), try reader.read(UInt64.self), try reader.readPlace()
+            let (entity, revision, cursor) = (
+                try reader.readShort(), try reader.read(UInt64.self), try reader.readLogCursor()
             )
             let (recordedAt, key) = (WallTime(milliseconds: try reader.read()), try reader.readShort())
             let (event, version) = (try reader.readLong(limit: ByteReader.fieldBytesMax), try reader.read(UInt32.self))
             let caller = try reader.readShortString()
             events.append(
                 FeedEvent(
-                    entity: entity, revision: revision, place: place, event: event, version: version,
+                    entity: entity, revision: revision, cursor: cursor, event: event, version: version,
                     requestKey: key.isEmpty ? nil : key,
                     caller: caller.isEmpty ? nil : caller, recordedAt: recordedAt))
         }

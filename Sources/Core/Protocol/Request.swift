@@ -166,7 +166,7 @@ public struct RequestFailure: Error, Hashable, Sendable {
 
     public var outcome: Outcome
     public var failure: Failure
-    /// With `.sessionExpired`: the place for the client's next session.
+    /// With `.sessionExpired`: the epoch for the client's next session.
     public var place: Int64?
 
     public init(_ outcome: Outcome, _ failure: Failure) {

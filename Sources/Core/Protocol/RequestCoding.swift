@@ -169,7 +169,7 @@ extension ByteReader {
             switch try read(UInt8.self) {
             case 0: break
             case 1: command.expectedRevision = try read()
-            case let other: throw MalformedBytes("revision mark \(other) is not known")
+            case let other: throw MalformedBytes("revision flag \(other) is not known")
             }
             return .command(command)
         case 16: return .cluster(.replica(try readInquiry()))

@@ -12,7 +12,7 @@ public struct ShardCode: Codable, Hashable, Sendable {
     /// The effects that the owner's program has handlers for; nil from an older program.
     public var effects: [String]?
     /// Timers that were due before a restore and wait for an operator; nil if there are none.
-    public var heldTimers: HeldTimers?
+    public var heldTimers: SuspendedTimers?
 
     public struct Quarantined: Codable, Hashable, Sendable {
         public var entity: String
@@ -26,7 +26,7 @@ public struct ShardCode: Codable, Hashable, Sendable {
 
     package init(
         version: UInt32, owner: NodeID, running: UInt32, quarantined: [Quarantined], effects: [String]? = nil,
-        heldTimers: HeldTimers? = nil
+        heldTimers: SuspendedTimers? = nil
     ) {
         self.version = version
         self.owner = owner
@@ -38,7 +38,7 @@ public struct ShardCode: Codable, Hashable, Sendable {
 }
 
 /// Timers that were due before the cluster was restored from a backup, and wait for an operator.
-public struct HeldTimers: Codable, Hashable, Sendable {
+public struct SuspendedTimers: Codable, Hashable, Sendable {
     public var count: Int
     /// When the first of them was due, in milliseconds since 1970.
     public var oldest: Int64
@@ -49,7 +49,7 @@ public struct HeldTimers: Codable, Hashable, Sendable {
     }
 
     /// The sum for two shards.
-    public static func + (left: HeldTimers?, right: HeldTimers) -> HeldTimers {
+    public static func + (left: SuspendedTimers?, right: SuspendedTimers) -> SuspendedTimers {
         guard var sum = left else { return right }
         (sum.count, sum.oldest) = (sum.count + right.count, min(sum.oldest, right.oldest))
         return sum

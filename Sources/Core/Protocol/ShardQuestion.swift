@@ -193,9 +193,9 @@ extension ByteWriter {
             write(UInt8(2))
             switch selection.start {
             case .oldest: write(UInt8(0))
-            case .after(let place):
+            case .after(let cursor):
                 write(UInt8(1))
-                write(place)
+                write(cursor)
             case .end: write(UInt8(2))
             }
             write(selection.limit)
@@ -231,10 +231,10 @@ extension ByteWriter {
         }
     }
 
-    mutating func write(_ place: LogCursor) {
-        write(place.index.rawValue)
-        write(place.term.rawValue)
-        write(place.passed)
+    mutating func write(_ cursor: LogCursor) {
+        write(cursor.index.rawValue)
+        write(cursor.term.rawValue)
+        write(cursor.passed)
     }
 }
 
@@ -261,7 +261,7 @@ extension ByteReader {
             let start: EventSelection.Start =
                 switch try read(UInt8.self) {
                 case 0: .oldest
-                case 1: .after(try readPlace())
+                case 1: .after(try readLogCursor())
                 case 2: .end
                 case let other: throw MalformedBytes("a feed cannot begin at \(other)")
                 }
@@ -281,7 +281,7 @@ extension ByteReader {
         }
     }
 
-    mutating func readPlace() throws(MalformedBytes) -> LogCursor {
+    mutating func readLogCursor() throws(MalformedBytes) -> LogCursor {
         LogCursor(index: try readIndex(), term: Term(try read()), passed: try read())
     }
 }

@@ -141,7 +141,7 @@ struct Log: Sendable {
 
 /// Which part of a group's outputs is durable.
 ///
-/// Every output has a sequence number, batches become durable in order, and a mark names the last number in a batch. So
+/// Every output has a sequence number, batches become durable in order, and a point names the last number in a batch. So
 /// an older batch cannot prove entries that a later truncation removed.
 struct Durability: Sendable {
     private struct Truncation: Sendable {
@@ -149,7 +149,7 @@ struct Durability: Sendable {
         var from: LogIndex
     }
 
-    /// Distinguishes this replica's marks from those of earlier replicas of its group on this node.
+    /// Distinguishes this replica's points from those of earlier replicas of its group on this node.
     let incarnation: UInt64
     /// The number of the last output.
     private(set) var sequence: UInt64 = 0
@@ -164,8 +164,8 @@ struct Durability: Sendable {
         self.incarnation = incarnation
     }
 
-    func mark(lastIndex: LogIndex) -> PersistenceMark {
-        PersistenceMark(sequence: sequence, lastIndex: lastIndex, incarnation: incarnation)
+    func point(lastIndex: LogIndex) -> PersistencePoint {
+        PersistencePoint(sequence: sequence, lastIndex: lastIndex, incarnation: incarnation)
     }
 
     mutating func countOutput() { sequence += 1 }
@@ -178,13 +178,13 @@ struct Durability: Sendable {
     }
 
     /// A batch is durable. False if that was known before, or does not concern this replica.
-    mutating func confirm(_ mark: PersistenceMark) -> Bool {
-        guard mark.incarnation == incarnation else { return false }
-        precondition(mark.sequence <= sequence, "mark \(mark.sequence) is after \(sequence), the last handed out")
-        guard mark.sequence > durableSequence else { return false }
-        durableSequence = mark.sequence
-        if !truncations.isEmpty { truncations.removeAll { $0.sequence <= mark.sequence } }
-        var durable = mark.lastIndex
+    mutating func confirm(_ point: PersistencePoint) -> Bool {
+        guard point.incarnation == incarnation else { return false }
+        precondition(point.sequence <= sequence, "point \(point.sequence) is after \(sequence), the last handed out")
+        guard point.sequence > durableSequence else { return false }
+        durableSequence = point.sequence
+        if !truncations.isEmpty { truncations.removeAll { $0.sequence <= point.sequence } }
+        var durable = point.lastIndex
         for truncation in truncations { durable = min(durable, truncation.from.previous) }
         index = max(index, durable)
         return true

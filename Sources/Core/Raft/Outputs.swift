@@ -6,7 +6,7 @@ public import HoldfastPrimitives
 /// 2. `messages` are sent at once.
 /// 3. `durableMessages` are sent once everything that this group has output up to now is durable.
 ///
-/// When the shell submits a batch, it reads the `persistenceMark` of each group in it, also of one with only hard
+/// When the shell submits a batch, it reads the `persistencePoint` of each group in it, also of one with only hard
 /// state, and later reports it with `persisted(_:now:into:)`. Several calls of one group may share one `Outputs` before
 /// it is drained and reused.
 public struct Outputs: Sendable {
@@ -107,15 +107,15 @@ public struct Outputs: Sendable {
 
 /// A point in the sequence of a group's outputs.
 ///
-/// The shell reads `RaftGroup.persistenceMark` when it submits a batch with every output so far, and passes it to
+/// The shell reads `RaftGroup.persistencePoint` when it submits a batch with every output so far, and passes it to
 /// `persisted(_:now:into:)` once that batch is durable. An index and term would not be enough: an entry may be
 /// truncated and appended again, and only its first copy may be durable.
-public struct PersistenceMark: Hashable, Sendable {
+public struct PersistencePoint: Hashable, Sendable {
     /// Counts the outputs: hard state, truncations, entries, snapshots.
     public var sequence: UInt64
     /// The log's last index at that point.
     public var lastIndex: LogIndex
-    /// The replica that issued it: a mark of an earlier replica proves nothing about the current one.
+    /// The replica that issued it: a point of an earlier replica proves nothing about the current one.
     public var incarnation: UInt64
 
 }

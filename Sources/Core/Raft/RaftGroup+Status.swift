@@ -22,7 +22,7 @@ extension RaftGroup {
     /// Payload bytes and overhead of the entries in memory.
     public var windowBytes: Int { log.bytes }
     /// Read it when a batch with every output so far is submitted.
-    public var persistenceMark: PersistenceMark { durability.mark(lastIndex: log.last.index) }
+    public var persistencePoint: PersistencePoint { durability.point(lastIndex: log.last.index) }
     /// To whom leadership is being handed over.
     public var transferTarget: NodeID? { transfer?.target }
 

@@ -183,7 +183,7 @@ extension ShardMachine {
     /// The index through which the log must be committed before an answer from the slot's newest state may be sent.
     @inline(__always)
     func commitBarrier(_ position: Int) -> LogIndex {
-        if settings.broken.contains(.tellUncommitted) { return .zero }
+        if settings.broken.contains(.showUncommitted) { return .zero }
         return entities.slots[position].proposals > 0 ? entities.slots[position].lastProposal : applied
     }
 

@@ -16,7 +16,7 @@ public protocol ClusterAccess: Sendable {
 
 extension ClusterAccess {
     /// - Throws: `.unknownKind` if no node has registered the kind.
-    package func checkThatItHas(_ kind: String) async throws(Failure) {
+    package func requireKind(_ kind: String) async throws(Failure) {
         // Only the coordinator can know for sure that a kind does not exist.
         var isKnown = try await clusterMap().kinds.contains { $0.name == kind }
         if !isKnown { isKnown = try await status().shards.contains { $0.shard.hasPrefix(kind + "/") } }
@@ -106,9 +106,9 @@ extension ClusterAccess {
 
     /// Timers that were due before the cluster was restored from a backup, and wait for an operator; nil if there are
     /// none. Without those of shards that have no owner.
-    package func heldTimers(_ status: ClusterStatus, timeout: Duration = .seconds(10)) async -> HeldTimers? {
+    package func suspendedTimers(_ status: ClusterStatus, timeout: Duration = .seconds(10)) async -> SuspendedTimers? {
         guard status.timersHeldBefore != nil else { return nil }
-        var sum: HeldTimers?
+        var sum: SuspendedTimers?
         for line in status.shards where line.owner != nil {
             guard let shard = ShardID(line.shard) else { continue }
             let question = ShardQuestion(

@@ -112,7 +112,7 @@ final class ClusterLoop: CallCarrier {
 
     private func dial(_ link: NodeLink) {
         guard link.connection == nil, !isClosed else { return }
-        var identity = Identity.client(of: map?.cluster)
+        var identity = HandshakeIdentity.client(of: map?.cluster)
         identity.lineage = lineage
         let connection = ClientConnection(
             to: link.address, hello: Hello(role: .client, identity: identity), loop: loop,

@@ -91,7 +91,7 @@ public struct ClusterOverview: Encodable, Sendable {
         if case .failure = answer, let overview = ClusterOverview(map) { return overview }
         let status = try answer.get()
         var overview = ClusterOverview(status)
-        if let held = await cluster.heldTimers(status, timeout: timeout) {
+        if let held = await cluster.suspendedTimers(status, timeout: timeout) {
             overview.heldTimers = HeldTimersLine(count: held.count, since: Timestamp.iso8601(milliseconds: held.oldest))
         }
         return overview

@@ -100,7 +100,7 @@ package struct KindQuestions: Sendable {
 
     /// Makes every replica of a shard take a checkpoint at one entry.
     /// - Returns: its index.
-    package func mark(_ shard: Int) async throws(Failure) -> LogIndex {
+    package func checkpointReplicas(of shard: Int) async throws(Failure) -> LogIndex {
         LogIndex(try await response(shard, .mark).decoded() as UInt64)
     }
 

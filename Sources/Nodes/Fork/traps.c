@@ -25,7 +25,7 @@ __attribute__((constructor)) static void note_handlers(void) {
   for (int i = 0; i < TRAPS; i++) sigaction(traps[i], 0, &before_main[i]);
 }
 
-// MARK: Last words
+// MARK: Crash reports
 
 /// Builds a line without allocating.
 struct line {
@@ -41,7 +41,7 @@ static void add(struct line *line, const char *text) {
   while (*text) add_byte(line, *text++);
 }
 
-/// Adds a field of the mark, which is two bytes of length and the bytes, without control characters.
+/// Adds a field of the execution file, which is two bytes of length and the bytes, without control characters.
 static size_t add_field(struct line *line, const unsigned char *page, size_t offset) {
   size_t count = page[offset] | (size_t)page[offset + 1] << 8;
   offset += 2;
@@ -52,12 +52,12 @@ static size_t add_field(struct line *line, const unsigned char *page, size_t off
   return offset + count;
 }
 
-void holdfast_last_words(const char *reason) {
-  holdfast_save_marks();
+void holdfast_write_crash_report(const char *reason) {
+  holdfast_save_pages();
   struct line line = {.count = 0};
   add(&line, "holdfast: ");
   add(&line, reason);
-  const unsigned char *page = holdfast_newest_mark();
+  const unsigned char *page = holdfast_newest_page();
   if (page && page[0] != 0) {
     // Kind, entity and name, as `ExecutionFile` writes them.
     add(&line, page[0] == 2 ? "; it was answering a query: " : page[0] == 3 ? "; it was loading an entity: " : "; it was deciding a command: ");
@@ -90,7 +90,7 @@ static void end(int number) { _exit(128 + number); }
 
 static void trapped(int number, siginfo_t *info, void *context) {
   int error = errno;
-  if (number == SIGBUS && info->si_code > 0 && (holdfast_loosen_mark(info->si_addr) || holdfast_wait_for_space())) {
+  if (number == SIGBUS && info->si_code > 0 && (holdfast_detach_page(info->si_addr) || holdfast_wait_for_space())) {
     errno = error;
     return;
   }
@@ -99,7 +99,7 @@ static void trapped(int number, siginfo_t *info, void *context) {
     else program_bus.sa_handler(number);
     return;
   }
-  holdfast_last_words(name(number));
+  holdfast_write_crash_report(name(number));
   // A fault happens again after the return; a signal that was sent is sent again.
   signal(number, SIG_DFL);
   if (info->si_code <= 0) {
@@ -150,7 +150,7 @@ void holdfast_guard_thread(void) {
 }
 
 void holdfast_abort(const char *reason) {
-  holdfast_last_words(reason);
+  holdfast_write_crash_report(reason);
   signal(SIGABRT, SIG_DFL);
   if (getpid() == 1) end(SIGABRT);
   abort();

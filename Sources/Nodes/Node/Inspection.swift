@@ -143,7 +143,8 @@ extension ClusterAccess {
     ///
     /// - Throws: `.notFound` for an entity that does not exist, `events-trimmed` if no node has all events. Then
     ///   nothing has changed.
-    package func remake(_ entity: String?, of kind: String, timeout: Duration = .seconds(10)) async throws(Failure)
+    package func rebuildStates(_ entity: String?, of kind: String, timeout: Duration = .seconds(10))
+        async throws(Failure)
         -> RebuiltStates
     {
         let questions = try await questions(about: kind, timeout: timeout)

@@ -146,7 +146,7 @@ public final class Node: ClusterAccess, Service {
             try? await clock.sleep(for: .milliseconds(10))
         }
         // Announces an orderly shutdown, so that the peers do not suspect the last commands of a crash.
-        try? await onLoop { $0.turn { $0.sayGoodbye() } }
+        try? await onLoop { $0.turn { $0.announceExit() } }
         await close()
         ready.open(.failure(NodeError(.fault, "the node was stopped before it was ready")))
         ended.open()
@@ -186,7 +186,7 @@ public final class Node: ClusterAccess, Service {
     public func entities<E: Entity>(_ kind: E.Type, timeout: Duration = .seconds(10)) async throws(Failure)
         -> EntityCollection<E>
     {
-        try await checkThatItHas(kind.kind)
+        try await requireKind(kind.kind)
         return EntityCollection(channel: self, timeout: timeout)
     }
 

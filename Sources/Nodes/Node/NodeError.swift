@@ -53,7 +53,7 @@ extension NodeError {
             switch error.code {
             case .newerVersion: .newerVersion
             case .inUse: .obstructed
-            default: error.isPassing ? .obstructed : .journal
+            default: error.isTemporary ? .obstructed : .journal
             }
         self.init(code, error.message)
         name = error.code.description

@@ -136,7 +136,7 @@ package struct ClusterVerification: Sendable {
         var after: [UInt8] = []
         // With many writes, a replica may have taken its next checkpoint before it is asked.
         for _ in 0..<Self.attemptsMax {
-            let index = try await questions.mark(id.number)
+            let index = try await questions.checkpointReplicas(of: id.number)
             guard index > .zero else { return }
             while let pages = try await states(of: shard.group, on: nodes, at: index, after: after) {
                 let found = StateDigests.compare(pages)

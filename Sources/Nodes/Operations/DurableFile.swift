@@ -44,7 +44,7 @@ package enum DurableFile {
     }
 
     /// Renames a file durably, but never over an existing one.
-    package static func place(_ from: String, as path: String) throws(OperationFailure) {
+    package static func renameWithoutReplacing(_ from: String, to path: String) throws(OperationFailure) {
         if link(from, path) == 0 {
             unlink(from)
         } else {

@@ -10,14 +10,14 @@ package struct Starter {
         case checkout(String)
         case repository(url: String)
 
-        /// What SwiftPM calls the package there: the last part of its place, without `.git`.
+        /// What SwiftPM calls the package there: the last part of its location, without `.git`.
         package var identity: String {
-            let place =
+            let location =
                 switch self {
                 case .checkout(let path): path
                 case .repository(let url): url
                 }
-            let last = place.split(whereSeparator: { $0 == "/" || $0 == ":" }).last.map(String.init) ?? place
+            let last = location.split(whereSeparator: { $0 == "/" || $0 == ":" }).last.map(String.init) ?? location
             return (last.hasSuffix(".git") ? String(last.dropLast(4)) : last).lowercased()
         }
     }

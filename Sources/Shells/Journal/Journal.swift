@@ -119,7 +119,7 @@ public final class Journal: Sendable {
 
     /// See `JournalReader.feed`.
     package func feed(
-        _ group: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventForm?,
+        _ group: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventUpcaster?,
         isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<[UInt8], JournalError>) -> Void
     ) {

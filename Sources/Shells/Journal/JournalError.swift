@@ -46,7 +46,7 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
     public var description: String { message }
 
     /// Whether the same call may succeed later without a repair.
-    public var isPassing: Bool { [.full, .noSpace, .blocked].contains(code) }
+    public var isTemporary: Bool { [.full, .noSpace, .blocked].contains(code) }
 
     /// Whether nothing was written, so that the same batch can be written again.
     var isRetryable: Bool { code == .blocked || code == .full }

@@ -15,7 +15,7 @@ public final class Transport {
     public let settings: TransportSettings
 
     /// This node's identity in handshakes. Set again when a joining node gets its number; existing connections stay.
-    public var identity: Identity
+    public var identity: HandshakeIdentity
 
     var delegate: (any TransportDelegate)?
     let logger: Logger
@@ -36,7 +36,7 @@ public final class Transport {
 
     /// - Parameter delegate: retained until `close()`.
     public init(
-        loop: any EventLoop, identity: Identity, settings: TransportSettings, delegate: any TransportDelegate,
+        loop: any EventLoop, identity: HandshakeIdentity, settings: TransportSettings, delegate: any TransportDelegate,
         logger: Logger
     ) {
         settings.check()

@@ -9,7 +9,7 @@ public protocol TransportDelegate: AnyObject {
     func admit(_ hello: Hello) -> Admission
 
     /// A dialed node has identified itself. Returns why it is not accepted, or nil. `admit` is for nodes that dial.
-    func meet(_ identity: Identity) -> Rejection?
+    func meet(_ identity: HandshakeIdentity) -> Rejection?
 
     /// A main stream to or from `node` is established. Messages on an earlier one in that direction may be lost.
     ///

@@ -231,7 +231,7 @@ struct SmallWorld {
             isFlushed = true
             flush(number, outputs)
             post(outputs.durableMessages, from: number)
-            let sequence = nodes[number].raft.persistenceMark
+            let sequence = nodes[number].raft.persistencePoint
             outputs.reset()
             nodes[number].raft.persisted(sequence, now: clock, into: &outputs)
             nodes[number].raft.replicate(now: clock, into: &outputs)

@@ -13,7 +13,7 @@ struct Scenario {
         /// The only load with two versions of its code.
         case purses
 
-        init(_ load: AuthorLoad?) { self = load.map { $0.older == nil ? .application : .purses } ?? .counters }
+        init(_ load: EntityLoad?) { self = load.map { $0.older == nil ? .application : .purses } ?? .counters }
     }
 
     /// A fault that is on.

@@ -175,8 +175,8 @@ struct KindLoad: Sendable {
     var commandsPerEntity: Int?
     var readPercent = 100
     /// Nil for a kind that only gets messages.
-    var command: AuthorLoad.Draw?
-    var query: AuthorLoad.Draw = { _ in .wholeState }
+    var command: EntityLoad.Draw?
+    var query: EntityLoad.Draw = { _ in .wholeState }
     /// Checks what callers saw against what was committed.
     let findings: @Sendable (_ records: [EntryRecord], _ seen: [Observation], _ hasEarlierCode: Bool) -> [String]
 

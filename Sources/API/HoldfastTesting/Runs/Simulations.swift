@@ -48,9 +48,9 @@ extension MixedWorkload {
 
     private func report(_ seed: UInt64, trace: ((String) -> Void)?) throws -> RunReport {
         let kinds = loads.map {
-            AuthorLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, query: $0.query)
+            EntityLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, query: $0.query)
         }
-        let load = AuthorLoad(kinds) { records, seen in
+        let load = EntityLoad(kinds) { records, seen in
             let findings = loads.flatMap { load in
                 load.findings(records[load.kind] ?? [], seen.filter { $0.kind == load.kind }, false)
             }

@@ -64,15 +64,15 @@ public final class EntityTester<E: Entity> {
         self.init()
         let coder = JSONCoder<E.Event>()
         for text in events {
-            var today: [[UInt8]] = []
+            var current: [[UInt8]] = []
             do throws(JSONError) {
                 for event in try E.read(Array(text.utf8), of: version, by: coder) {
-                    today.append(try coder.encode(event))
+                    current.append(try coder.encode(event))
                 }
             } catch {
                 throw EntityFlaw(.coding, "the stored event \(text) cannot be read: \(error)")
             }
-            try apply(today)
+            try apply(current)
         }
     }
 

@@ -11,8 +11,8 @@ extension EntityTester {
     /// @Test func `what is stored keeps its form, or has a new version`() throws { try EntityTester<BankAccount>.checkSchema() }
     /// ```
     /// It fails, with instructions, if the state or an event has another form than the file has for the kind's version.
-    /// `HOLDFAST_RECORD_SCHEMAS=1 swift test` writes today's form into the file. The file keeps the forms of earlier
-    /// versions, with an example of each event: today's code must read them all, and every change in `upcasts` must
+    /// `HOLDFAST_RECORD_SCHEMAS=1 swift test` writes the current form into the file. The file keeps the forms of earlier
+    /// versions, with an example of each event: the current code must read them all, and every change in `upcasts` must
     /// concern an event that existed. The examples are generated from the types; replace them by real ones if an upcast
     /// needs that.
     ///
@@ -108,7 +108,7 @@ private struct StoredForms {
 
         var json: JSONValue { ["state": state, "event": event, "examples": .array(examples)] }
 
-        /// The first difference of today's form; nil if there is none.
+        /// The first difference of the current form; nil if there is none.
         func difference(from own: Form) -> String? {
             state.difference(from: own.state, at: "the state") ?? event.difference(from: own.event, at: "an event")
         }
@@ -160,11 +160,11 @@ extension JSONValue {
         }
     }
 
-    /// The first difference of `today` from this schema, as text; nil if there is none.
-    fileprivate func difference(from today: JSONValue, at path: String) -> String? {
-        guard self != today else { return nil }
+    /// The first difference of `current` from this schema, as text; nil if there is none.
+    fileprivate func difference(from current: JSONValue, at path: String) -> String? {
+        guard self != current else { return nil }
         // A member's name is a better message than its requirements.
-        if let old = parts, let new = today.parts {
+        if let old = parts, let new = current.parts {
             if let added = new.keys.first(where: { old[$0] == nil }) { return "\(path) has a new “\(added)”" }
             for part in old.members {
                 guard let now = new[part.key] else { return "\(path) has no “\(part.key)” any more" }
@@ -173,7 +173,7 @@ extension JSONValue {
                 }
             }
         }
-        return "\(path) was \(self) and is \(today)"
+        return "\(path) was \(self) and is \(current)"
     }
 
     /// The schemas of an object's members, or of an enum's cases, by name.

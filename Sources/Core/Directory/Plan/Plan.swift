@@ -84,7 +84,7 @@ struct NodeView {
         // A node without any report is neither alive nor lost.
         silence = report?.silence ?? .zero
         isAlive = report.map { $0.silence < settings.aliveWithin } ?? false
-        isSteady = isAlive && (report.map { $0.heardFor >= settings.steadyAfter } ?? false)
+        isSteady = isAlive && (report.map { $0.reachableFor >= settings.steadyAfter } ?? false)
         isLost = status.isActive && silence >= settings.replaceAfter
         isHost = status.isActive && !isLost
         kinds = report?.kinds
@@ -164,14 +164,14 @@ public struct NodeReport: Hashable, Sendable {
     /// The time since the node's last message, at most as long as this node has been the coordinator.
     public var silence: Span
     /// How long messages have arrived without a gap of `PlanSettings.aliveWithin` or more.
-    public var heardFor: Span
+    public var reachableFor: Span
     /// The kinds that its program runs; nil if not reported, which means all.
     public var kinds: Set<String>?
 
-    public init(node: NodeID, silence: Span, heardFor: Span, kinds: Set<String>? = nil) {
+    public init(node: NodeID, silence: Span, reachableFor: Span, kinds: Set<String>? = nil) {
         self.node = node
         self.silence = silence
-        self.heardFor = heardFor
+        self.reachableFor = reachableFor
         self.kinds = kinds
     }
 }

@@ -9,7 +9,7 @@ internal import HoldfastShards
 public struct FeedWalk {
     private let types: Set<String>
     private let hasErasures: Bool
-    private let form: EventForm?
+    private let form: EventUpcaster?
     private let limit: Int
     private var cursor: LogCursor
     private var page = FeedPageWriter()
@@ -25,7 +25,7 @@ public struct FeedWalk {
     public init(_ selection: EventSelection, from cursor: LogCursor) { self.init(selection, from: cursor, as: nil) }
 
     /// - Parameter form: nil to show events as they are stored.
-    package init(_ selection: EventSelection, from cursor: LogCursor, as form: EventForm?) {
+    package init(_ selection: EventSelection, from cursor: LogCursor, as form: EventUpcaster?) {
         self.form = form
         types = Set(selection.types).subtracting([FeedEvent.erased])
         hasErasures = selection.types.contains(FeedEvent.erased)
@@ -73,7 +73,7 @@ public struct FeedWalk {
     /// Adds an event of older code in the form of `form`: as one event, several or none.
     private mutating func add(
         _ event: [UInt8], _ number: Int, of record: BorrowedRecord, _ end: LogCursor, _ version: UInt32,
-        as form: EventForm
+        as form: EventUpcaster
     ) -> Bool {
         guard number >= Int(cursor.passed) else { return true }
         let parts: [[UInt8]]
@@ -114,7 +114,7 @@ public struct FeedWalk {
         var key = UnsafeRawBufferPointer(start: nil, count: 0)
         if case .key(let bytes) = record.request { key = bytes }
         page.add(
-            entity: record.entity, revision: record.firstRevision &+ UInt64(number), place: end,
+            entity: record.entity, revision: record.firstRevision &+ UInt64(number), cursor: end,
             recordedAt: record.recordedAt, requestKey: key,
             event: event, version: version, caller: record.details == nil ? "" : caller.name)
         cursor.passed = UInt32(clamping: number + 1)
@@ -123,7 +123,7 @@ public struct FeedWalk {
     /// The `FeedPage`, encoded.
     /// - Parameter through: the last entry that is committed.
     public consuming func encodedPage(through: LogIndex) -> [UInt8] {
-        page.finish(through: cursor, isLast: !isTruncated && cursor.index >= through, standing: .there)
+        page.finish(through: cursor, isLast: !isTruncated && cursor.index >= through, status: .there)
     }
 }
 

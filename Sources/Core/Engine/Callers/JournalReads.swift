@@ -11,7 +11,7 @@ public struct JournalRead: Sendable {
     /// Entries through this index are committed, even if the file does not know it yet.
     public var through: LogIndex
     /// The form in which to show events; nil: as they are stored.
-    package var form: EventForm?
+    package var form: EventUpcaster?
 
     public enum Subject: Sendable {
         case history(EntityHistory)
@@ -91,9 +91,9 @@ extension Engine {
     }
 
     /// The form in which to show the shard's events: that of the code that serves it, so that all nodes show the same.
-    private func form(of replica: Replica) -> EventForm? {
+    private func form(of replica: Replica) -> EventUpcaster? {
         guard let shard = replica.shard else { return nil }
-        return EventForm(shard.runtime.upcasts, version: min(shard.version, shard.runtime.version))
+        return EventUpcaster(shard.runtime.upcasts, version: min(shard.version, shard.runtime.version))
     }
 
     /// Whether this program has that form. Otherwise the owner must answer.

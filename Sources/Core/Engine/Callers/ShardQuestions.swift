@@ -75,7 +75,7 @@ extension Engine {
                 cursor.index > end.index || (cursor.index == end.index && cursor.term != end.term)
             {
                 return respond(
-                    to: origin, .document(FeedPage(through: end, isLast: true, standing: .otherLog).encoded()))
+                    to: origin, .document(FeedPage(through: end, isLast: true, status: .otherLog).encoded()))
             }
             read(.feed(selection), of: replica, for: origin)
         }

@@ -273,7 +273,7 @@ extension Engine {
     }
 
     /// This process is about to end in an orderly way: nothing that it executed is to blame.
-    public func sayGoodbye() { broadcast(.crashNotice(.leaving)) }
+    public func announceExit() { broadcast(.crashNotice(.leaving)) }
 }
 
 /// Decides whether a lost process may have been executing a shard's requests.

@@ -252,7 +252,8 @@ extension Engine {
         let since = coordinator.since ?? now
         var nodes = [
             NodeReport(
-                node: node, silence: .zero, heardFor: now - since + settings.plan.steadyAfter, kinds: Set(runtimes.keys)
+                node: node, silence: .zero, reachableFor: now - since + settings.plan.steadyAfter,
+                kinds: Set(runtimes.keys)
             )
         ]
         for peer in peers.order {
@@ -261,7 +262,7 @@ extension Engine {
                 peers.isInReach(peer) ? now - (link.lastHeard ?? since) : now - max(since, link.lastHeard ?? since)
             nodes.append(
                 NodeReport(
-                    node: peer, silence: silence, heardFor: link.heardSince.map { now - $0 } ?? .zero,
+                    node: peer, silence: silence, reachableFor: link.heardSince.map { now - $0 } ?? .zero,
                     kinds: link.kinds))
         }
         let groups = sinceRecoveries(coordinator.reports.values.map(\.report)).sorted { $0.group < $1.group }

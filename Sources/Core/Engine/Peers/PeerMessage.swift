@@ -37,7 +37,7 @@ enum PeerMessage {
     case checkpointProgress(GroupID, index: LogIndex, bytes: UInt64)
     /// The newest checkpoint of a group that is durable on the sender. Entries are trimmed only behind one that a
     /// majority has.
-    case checkpointHeld(GroupID, index: LogIndex)
+    case checkpointWritten(GroupID, index: LogIndex)
     /// The kinds that the sender's program runs, and `kind:version` of those above version 1.
     case kinds([String])
     /// What the sender's wall clock says.
@@ -114,7 +114,7 @@ extension ByteWriter {
             write(group.rawValue)
             write(index.rawValue)
             write(bytes)
-        case .checkpointHeld(let group, let index):
+        case .checkpointWritten(let group, let index):
             write(UInt8(9))
             write(group.rawValue)
             write(index.rawValue)
@@ -225,7 +225,7 @@ extension ByteReader {
                     offset: try read(), bytes: try readLong(limit: Self.fieldBytesMax)))
         case 8:
             return .checkpointProgress(GroupID(try read()), index: try readIndex(), bytes: try read())
-        case 9: return .checkpointHeld(GroupID(try read()), index: try readIndex())
+        case 9: return .checkpointWritten(GroupID(try read()), index: try readIndex())
         case 10:
             let count = try read(UInt16.self)
             var kinds: [String] = []

@@ -49,7 +49,7 @@ final class PeerState {
     /// The last reading of its clock, and when it arrived.
     fileprivate var clock: (wall: WallTime, at: Instant)?
     /// When it last reported an impaired disk.
-    fileprivate var saidImpaired: Instant?
+    fileprivate var reportedImpaired: Instant?
     /// The highest number of a request that it forwarded. Numbers grow, so a lower or equal one is a duplicate.
     fileprivate var newestForward: UInt64 = 0
 
@@ -115,7 +115,7 @@ final class PeerState {
     }
 
     /// A report counts for twice the interval, as the next may be late; not forever, as its withdrawal may be lost.
-    func isImpaired(now: Instant, interval: Span) -> Bool { saidImpaired.map { now - $0 <= interval * 2 } ?? false }
+    func isImpaired(now: Instant, interval: Span) -> Bool { reportedImpaired.map { now - $0 <= interval * 2 } ?? false }
 
     func needsPulse(now: Instant, interval: Span) -> Bool { now - lastSent >= interval && main.count == 0 }
 
@@ -276,7 +276,7 @@ extension Engine {
     private func take(_ message: PeerMessage, from peer: NodeID) {
         switch message {
         case .raft(let group, let message): take(message, of: group, from: peer)
-        case .pulse(let isImpaired): peers[peer]!.saidImpaired = isImpaired ? now : nil
+        case .pulse(let isImpaired): peers[peer]!.reportedImpaired = isImpaired ? now : nil
         case .forward(let id, let hops, let request):
             guard id > peers[peer]?.newestForward ?? 0 else { return }
             peers[peer]?.newestForward = id
@@ -289,7 +289,7 @@ extension Engine {
         case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
         case .checkpointProgress(let group, let index, let bytes):
             checkpointProgressed(group, at: peer, index: index, bytes: bytes)
-        case .checkpointHeld(let group, let index): replica(group)?.checkpoints.note(index, heldBy: peer)
+        case .checkpointWritten(let group, let index): replica(group)?.checkpoints.note(index, writtenOn: peer)
         case .crashNotice(let crashNotice): crashGuard.heard(crashNotice, from: peer, now: now)
         case .control: if let control = message.controlMessage { handle(control, from: peer) }
         }

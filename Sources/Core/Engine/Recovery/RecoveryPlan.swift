@@ -99,9 +99,9 @@ package struct RecoveryPlan: Sendable {
             }
         }
         for survey in surveys where !broken.contains(.giveUpRunningNode) {
-            if lost.contains(survey.node) { throw .running(survey.node, heardBy: nil) }
+            if lost.contains(survey.node) { throw .running(survey.node, reachedBy: nil) }
             if let peer = survey.peers.first(where: { $0.isInReach && lost.contains($0.node) }) {
-                throw .running(peer.node, heardBy: survey.node)
+                throw .running(peer.node, reachedBy: survey.node)
             }
         }
     }
@@ -185,7 +185,7 @@ package enum RecoveryRefusal: Error, Hashable, Sendable {
     /// Every group has a majority.
     case majorityAlive([Majority], [KindRecord])
     /// A node that is named as lost answers, or another node can reach it.
-    case running(NodeID, heardBy: NodeID?)
+    case running(NodeID, reachedBy: NodeID?)
     /// A node answers that another one has given up in a recovery.
     case givenUp(NodeID, by: NodeID)
     /// These neither answer nor are named.

@@ -82,7 +82,7 @@ struct Checkpoints {
     /// A leader's checkpoint replaces the state, and the checkpoint under way.
     mutating func abandon() { (stage, dirtySince) = (.idle, nil) }
 
-    mutating func note(_ index: LogIndex, heldBy peer: NodeID) { reported[peer] = index }
+    mutating func note(_ index: LogIndex, writtenOn peer: NodeID) { reported[peer] = index }
 
     /// The newest checkpoint that is durable on a member, as far as `node`, this one, knows.
     func written(on member: NodeID, seenFrom node: NodeID) -> LogIndex {
@@ -109,9 +109,7 @@ extension Engine {
 
     private func changes(in replica: Replica) -> Checkpoints.Changes? {
         guard replica.isShard else { return nil }
-        // Without thresholds, the shard needs a checkpoint only for a rebuild.
-        let isAwaited =
-            replica.migration.awaitsCheckpoint || replica.shard!.needsCheckpoint(entries: .max, entities: .max)
+        let isAwaited = replica.migration.awaitsCheckpoint || replica.shard!.rebuildAwaitsCheckpoint()
         return Checkpoints.Changes(
             entries: replica.shard!.dirtyEntries, entities: replica.shard!.dirtyEntities,
             bytes: replica.shard!.dirtyBytes, hasErasures: replica.shard!.hasScrubs, isAwaited: isAwaited,
@@ -208,7 +206,7 @@ extension Engine {
     func announceCheckpoint(of replica: Replica) {
         guard replica.checkpoints.written > .zero else { return }
         for peer in replica.raft.configuration.members where peer != node {
-            post(.checkpointHeld(replica.group, index: replica.checkpoints.written), to: peer)
+            post(.checkpointWritten(replica.group, index: replica.checkpoints.written), to: peer)
         }
     }
 }

@@ -163,10 +163,10 @@ extension Engine {
     /// A request for a shard that this program's code does not serve. It waits for a node that does, if there is one.
     func refuseVersion(_ pending: OpenRequest, _ replica: Replica) {
         if pending.work != nil { return reject(pending, .moving) }
-        let isPassing =
+        let isTemporary =
             runsNextCode(replica, on: node)
             || replica.raft.configuration.voters.contains { $0 != node && isFit($0) && mayServe(replica, on: $0) }
-        if isPassing { return enqueue(pending, in: replica) }
+        if isTemporary { return enqueue(pending, in: replica) }
         reject(pending, unserved(replica))
     }
 
@@ -239,7 +239,7 @@ extension Engine {
             quarantined: sorted.map {
                 ShardCode.Quarantined(entity: String(decoding: $0.key, as: UTF8.self), reason: $0.value)
             },
-            effects: effectHandlers, heldTimers: shard.heldTimers.map(HeldTimers.init(count:oldest:)))
+            effects: effectHandlers, heldTimers: shard.heldTimers.map(SuspendedTimers.init(count:oldest:)))
         respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
     }
 

@@ -33,12 +33,12 @@ extension RaftGroup {
         return entry.index
     }
 
-    /// All outputs up to `mark` are durable: this node's own copy counts, votes for itself count, and a follower
+    /// All outputs up to `point` are durable: this node's own copy counts, votes for itself count, and a follower
     /// acknowledges in one message everything that became durable.
-    /// - Parameter mark: `persistenceMark` when the batch was submitted. Marks arrive in order. One that arrives twice,
+    /// - Parameter point: `persistencePoint` when the batch was submitted. Points arrive in order. One that arrives twice,
     ///   or belongs to an earlier replica of this group on this node, changes nothing.
-    public mutating func persisted(_ mark: PersistenceMark, now: Instant, into outputs: inout Outputs) {
-        guard durability.confirm(mark) else { return }
+    public mutating func persisted(_ point: PersistencePoint, now: Instant, into outputs: inout Outputs) {
+        guard durability.confirm(point) else { return }
         switch role {
         case .leader: advanceCommit(now: now, into: &outputs)
         case .candidate: countBallots(now: now, into: &outputs)

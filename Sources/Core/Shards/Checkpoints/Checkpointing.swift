@@ -2,10 +2,8 @@ import HoldfastJSON
 public import HoldfastPrimitives
 
 extension ShardMachine {
-    /// Whether the changes reach either limit, or a rebuild waits. `mutating`, so that a tick copies nothing.
-    package mutating func needsCheckpoint(entries: Int, entities count: Int) -> Bool {
-        dirtyEntries >= entries || entities.changed.count >= count || (!rebuildsWanted.isEmpty && wantsCheckpoint)
-    }
+    /// `mutating`, so that a tick copies nothing.
+    package mutating func rebuildAwaitsCheckpoint() -> Bool { !rebuildsWanted.isEmpty && wantsCheckpoint }
 
     /// Begins a checkpoint of the current state.
     ///
@@ -31,7 +29,7 @@ extension ShardMachine {
             version: version, forms: forms, tombstones: tombstones, quarantines: quarantines)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let channelRows = channels.takeChanges().rows
-        if !settings.broken.contains(.forgetLanes) { result.sessions += channelRows }
+        if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
         result.keys = keys.takeChanges()
         result.scrubs = scrubs
         scrubs = []

@@ -176,7 +176,7 @@ extension TypedKind {
                 if run.version >= version {
                     body(try events.decode(event))
                 } else {
-                    for event in try upcasts.today(event, of: run.version) { body(try events.decode(event)) }
+                    for event in try upcasts.upcast(event, of: run.version) { body(try events.decode(event)) }
                 }
             } catch {
                 throw Unreadable(reason: "\(error)")

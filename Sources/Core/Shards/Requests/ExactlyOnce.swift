@@ -32,7 +32,7 @@ extension ShardMachine {
     @inline(__always)
     private func mayBegin(_ epoch: Int64) -> Bool {
         guard epoch > sessions.forgottenOpened || settings.broken.contains(.executeExpiredSession) else { return false }
-        return epoch <= sessions.nextEpoch || settings.broken.contains(.takeAnyPlace)
+        return epoch <= sessions.nextEpoch || settings.broken.contains(.acceptAnyEpoch)
     }
 
     private mutating func earlierAttempt(

@@ -110,14 +110,14 @@ struct ReaderShare: Sendable {
         (next, lastRenewed) = (now, now)
     }
 
-    var resting: Set<Int> { Set(origin.places.indices).subtracting(shards) }
+    var resting: Set<Int> { Set(origin.cursors.indices).subtracting(shards) }
 
     mutating func ask(at now: ContinuousClock.Instant, acknowledging position: FeedPosition? = nil) -> (
         Attempt, ConsumerRecord.Share
     ) {
         newest += 1
         let command = ConsumerRecord.Share(
-            feed: feed, reader: reader, member: member, lease: lease, shardCount: origin.places.count,
+            feed: feed, reader: reader, member: member, lease: lease, shardCount: origin.cursors.count,
             shards: shards.sorted(),
             position: position.map { "\($0)" }, start: start.map { "\($0)" })
         return (Attempt(number: newest, sent: now), command)
@@ -147,7 +147,7 @@ struct ReaderShare: Sendable {
         guard own != before else { return nil }
         var start = given ?? origin
         // New shards continue from their acknowledged position.
-        for shard in own.subtracting(before) { start.places[shard] = position.places[shard] }
+        for shard in own.subtracting(before) { start.cursors[shard] = position.cursors[shard] }
         return start
     }
 

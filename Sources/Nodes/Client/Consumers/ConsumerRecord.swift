@@ -123,10 +123,10 @@ package struct ConsumerRecord: Entity, Hashable {
         guard var new = try? FeedPosition(text) else { throw .otherHistory }
         let old = position.flatMap { try? FeedPosition($0) }
         if let old, !new.isOfHistory(of: old) { throw .otherHistory }
-        if let shards { for shard in new.places.indices where !shards.contains(shard) { new.places[shard] = nil } }
+        if let shards { for shard in new.cursors.indices where !shards.contains(shard) { new.cursors[shard] = nil } }
         let merged = old.map { new.merged(with: $0) } ?? new
         // Ignores `turn`, which does not affect what was read.
-        return merged.places == old?.places ? nil : "\(merged)"
+        return merged.cursors == old?.cursors ? nil : "\(merged)"
     }
 
     /// Sets any position. Readers must then open the consumer again.
@@ -161,10 +161,10 @@ extension FeedPosition {
     /// The later cursor of the two in each shard.
     func merged(with other: FeedPosition) -> FeedPosition {
         var merged = self
-        for (shard, cursor) in other.places.enumerated() where merged.places.indices.contains(shard) {
+        for (shard, cursor) in other.cursors.enumerated() where merged.cursors.indices.contains(shard) {
             guard let cursor else { continue }
-            if let own = merged.places[shard], (own.index, own.passed) >= (cursor.index, cursor.passed) { continue }
-            merged.places[shard] = cursor
+            if let own = merged.cursors[shard], (own.index, own.passed) >= (cursor.index, cursor.passed) { continue }
+            merged.cursors[shard] = cursor
         }
         return merged
     }

@@ -95,7 +95,7 @@ package struct ConsumerTable: Sendable {
         for (feed, consumers) in Dictionary(grouping: try await recorded(), by: \.feed) {
             let beginning = try await questions(feed).beginning
             for position in consumers.map({ $0.position ?? beginning }) where position.isOfHistory(of: beginning) {
-                let indexes = position.places.map { $0?.index ?? .zero }
+                let indexes = position.cursors.map { $0?.index ?? .zero }
                 consumed[feed] = consumed[feed].map { zip($0, indexes).map(min) } ?? indexes
             }
         }

@@ -52,7 +52,7 @@ package final class BatchPositions: Sendable {
         var next: [Int: LogCursor] = [:]
         for run in runs.indices.reversed() {
             runs[run].next = next[runs[run].shard]
-            next[runs[run].shard] = batch.events[runs[run].events.lowerBound].event.place
+            next[runs[run].shard] = batch.events[runs[run].events.lowerBound].event.cursor
         }
         self.runs = runs
     }
@@ -64,11 +64,11 @@ package final class BatchPositions: Sendable {
         for run in runs where run.events.lowerBound < count {
             let isWhole = run.events.upperBound <= count
             // Events of one entry share a cursor, which is after all of them.
-            let next = isWhole ? run.next : batch.events[count].event.place
+            let next = isWhole ? run.next : batch.events[count].event.cursor
             let last = batch.events[run.events.lowerBound..<min(count, run.events.upperBound)].last {
-                $0.event.place != next
+                $0.event.cursor != next
             }
-            if let last { position.places[run.shard] = last.event.place }
+            if let last { position.cursors[run.shard] = last.event.cursor }
         }
         return position
     }
@@ -224,13 +224,13 @@ extension Change {
             body(
                 Change(
                     id: id, revision: read.revision, event: event, shard: ShardID(kind: E.kind, number: item.shard),
-                    index: read.place.index,
+                    index: read.cursor.index,
                     recordedAt: Moment(read.recordedAt),
                     requestID: read.requestKey.map { String(decoding: $0, as: UTF8.self) }))
         }
         do throws(JSONError) {
             guard read.version < E.version || wanted.mayHaveOthers else { return emit(try coder.decode(read.event)) }
-            for event in try E.upcasts.today(read.event, of: read.version) where wanted.contains(event) {
+            for event in try E.upcasts.upcast(read.event, of: read.version) where wanted.contains(event) {
                 emit(try coder.decode(event))
             }
         } catch {

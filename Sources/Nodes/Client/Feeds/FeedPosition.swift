@@ -10,7 +10,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     /// Identifies the history of the cluster and the kind.
     let history: UInt64
     /// By shard; nil for the oldest event.
-    package var places: [LogCursor?]
+    package var cursors: [LogCursor?]
     /// The shard to read first, so that a busy one does not exclude the others.
     var turn: Int
 
@@ -21,7 +21,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     /// The position before the oldest event.
     init(history: UInt64, shards: Int) {
         self.history = history
-        places = Array(repeating: nil, count: shards)
+        cursors = Array(repeating: nil, count: shards)
         turn = 0
     }
 
@@ -49,8 +49,8 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
             guard count >= 1, count <= UInt64(Limits.shardsPerKindMax), turn < count else {
                 throw MalformedBytes("\(count) shards")
             }
-            places = []
-            for _ in 0..<count { places.append(try reader.readCursor()) }
+            cursors = []
+            for _ in 0..<count { cursors.append(try reader.readCursor()) }
             guard reader.isAtEnd else { throw MalformedBytes("there is more") }
         } catch {
             throw Self.malformed
@@ -58,12 +58,12 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     }
 
     package func isOfHistory(of other: FeedPosition) -> Bool {
-        history == other.history && places.count == other.places.count
+        history == other.history && cursors.count == other.cursors.count
     }
 
     /// The number of log entries between this position and a later one, over all shards.
     package func entries(to end: FeedPosition) -> UInt64 {
-        zip(places, end.places).reduce(0) { sum, pair in
+        zip(cursors, end.cursors).reduce(0) { sum, pair in
             let (from, to) = (pair.0?.index ?? .zero, pair.1?.index ?? .zero)
             return sum &+ (to > from ? to.rawValue - from.rawValue : 0)
         }
@@ -76,12 +76,12 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
 
     /// The position as text of letters, digits, `-` and `_`.
     public var description: String {
-        var writer = ByteWriter(reserving: 16 + 8 * places.count)
+        var writer = ByteWriter(reserving: 16 + 8 * cursors.count)
         writer.write(Self.version)
         writer.write(history)
-        writer.writeVariable(UInt64(places.count))
+        writer.writeVariable(UInt64(cursors.count))
         writer.writeVariable(UInt64(turn))
-        for cursor in places { writer.write(cursor) }
+        for cursor in cursors { writer.write(cursor) }
         return Base64URL.encode(writer.bytes + Self.checksum(writer.bytes))
     }
 

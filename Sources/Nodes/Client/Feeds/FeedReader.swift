@@ -84,7 +84,7 @@ extension KindQuestions {
     /// The position before the first event ever. Reading from it fails if that event is trimmed.
     package var beginning: FeedPosition {
         var position = oldest
-        for shard in 0..<shards { position.places[shard] = LogCursor(index: .zero, term: .zero) }
+        for shard in 0..<shards { position.cursors[shard] = LogCursor(index: .zero, term: .zero) }
         return position
     }
 
@@ -94,7 +94,7 @@ extension KindQuestions {
         let selection = EventSelection(start: .end, limit: 0)
         for (shard, answer) in await ask(Array(0..<shards), { _ in (selection, .linearizable) }) {
             switch answer {
-            case .success(let page): position.places[shard] = page.through
+            case .success(let page): position.cursors[shard] = page.through
             case .failure(let failure): throw FeedError(failure)
             }
         }
@@ -115,7 +115,7 @@ extension KindQuestions {
         // Ends when half of the limit is reached, as the rest is not worth another round of requests.
         while !asked.isEmpty, 2 * batch.events.count < limit, ContinuousClock.now < end {
             let share = max(1, (limit - batch.events.count) / asked.count)
-            let cursors = batch.position.places
+            let cursors = batch.position.cursors
             let answers = await ask(asked) { shard in
                 let start = cursors[shard].map { EventSelection.Start.after($0) } ?? .oldest
                 return (
@@ -129,11 +129,11 @@ extension KindQuestions {
                 // Continues without the shard, whose cursor stays the same.
                 case .failure(let failure): problem = failure
                 case .success(let page):
-                    switch page.standing {
+                    switch page.status {
                     case .otherLog: throw FeedError(Self.otherHistory)
                     case .trimmed where cursors[shard] == nil:
                         // Events were trimmed while reading from the oldest one, so continue at the new oldest.
-                        batch.position.places[shard] = page.through
+                        batch.position.cursors[shard] = page.through
                         asked.append(shard)
                     case .trimmed: gone[shard] = page.through
                     // The parts of a split event come together, and may exceed the limit.
@@ -142,7 +142,7 @@ extension KindQuestions {
                         next = next ?? shard
                     case .there:
                         batch.events += page.events.map { FeedItem(shard: shard, event: $0) }
-                        batch.position.places[shard] = page.through
+                        batch.position.cursors[shard] = page.through
                         if !page.isLast { asked.append(shard) }
                     }
                 }
@@ -150,7 +150,7 @@ extension KindQuestions {
         }
         if !gone.isEmpty {
             var oldest = start
-            for (shard, cursor) in gone { oldest.places[shard] = cursor }
+            for (shard, cursor) in gone { oldest.cursors[shard] = cursor }
             throw FeedError(Self.positionGone, oldest: oldest)
         }
         if let problem, batch.events.isEmpty { throw FeedError(problem) }
@@ -171,7 +171,7 @@ extension KindQuestions {
             let (selection, consistency) = question(shard)
             let page = try await events(in: shard, selection, consistency)
             // The replica may be behind, or may have trimmed more than the owner.
-            guard page.standing != .there, consistency == .local else { return page }
+            guard page.status != .there, consistency == .local else { return page }
             return try await events(in: shard, selection, .linearizable)
         }
         return zip(shards, answers).map { ($0, $1) }

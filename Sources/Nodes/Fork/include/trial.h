@@ -17,11 +17,11 @@ int holdfast_run_trial(
 /// The processor time of process `child` in nanoseconds; 0 if unknown.
 uint64_t holdfast_process_cpu(pid_t child);
 
-/// Has a trap of this process (SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT) write last words to standard error and end the process
-/// at once. Without it the Swift runtime's backtracer, if it is there, holds the process for seconds, with its sockets and locks.
+/// Makes a trap (SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT) write a crash report to standard error and end the process at once.
+/// Otherwise the Swift runtime's backtracer keeps it alive for seconds, with its sockets and locks.
 ///
-/// Takes the place of what the runtime has set up before `main`. A handler that the program has set up since then stays, unless `force`; that
-/// of SIGBUS gets what is not about a mark.
+/// Replaces the runtime's handlers. One that the program has installed stays, unless `force`; its handler of SIGBUS gets the faults
+/// outside of execution files.
 void holdfast_catch_traps(int force);
 
 /// Makes SIGHUP, SIGINT, SIGQUIT and SIGTERM end the process with exit code 128 + the signal. Process 1 of a container needs this, as the
@@ -32,7 +32,7 @@ void holdfast_end_by_signals(void);
 void holdfast_guard_thread(void);
 
 /// Writes `reason` and the current execution to standard error, and avoids waiting. Async-signal-safe.
-void holdfast_last_words(const char *reason);
+void holdfast_write_crash_report(const char *reason);
 
 /// Writes the same and aborts, with a core file if the system writes any.
 __attribute__((noreturn)) void holdfast_abort(const char *reason);

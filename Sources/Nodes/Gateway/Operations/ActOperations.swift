@@ -50,7 +50,7 @@ extension ClusterOperator {
 
     /// Rebuilds one state of a kind, or all, from their events.
     package func rebuild(_ entity: String?, of kind: String) async throws -> RebuildDocument {
-        let states = try await cluster.remake(entity, of: kind, timeout: timeout)
+        let states = try await cluster.rebuildStates(entity, of: kind, timeout: timeout)
         await audit("remake", entity == nil ? kind : "one \(kind)")
         return RebuildDocument(kind, states)
     }
@@ -102,7 +102,7 @@ extension ClusterOperator {
 
     /// Releases the timers that a restore has suspended, and returns their number.
     package func releaseTimers() async throws -> Int {
-        let suspended = await cluster.heldTimers(try await cluster.status(timeout: timeout), timeout: timeout)
+        let suspended = await cluster.suspendedTimers(try await cluster.status(timeout: timeout), timeout: timeout)
         try await change(.releaseTimers, "release", "timers")
         return suspended?.count ?? 0
     }

@@ -212,7 +212,7 @@ package struct FeedEventDocument {
         id = event.entity.isEmpty ? nil : String(decoding: event.entity, as: UTF8.self)
         revision = event.revision
         shard = "\(kind)/\(item.shard)"
-        index = event.place.index.rawValue
+        index = event.cursor.index.rawValue
         recordedAt = Timestamp.iso8601(milliseconds: event.recordedAt.milliseconds)
         requestID = event.requestKey.map { String(decoding: $0, as: UTF8.self) }
         caller = event.caller

@@ -103,7 +103,7 @@ private func settle(_ body: WorkSelection, isDropped: Bool, _ request: APIReques
     guard !body.isForMany else {
         throw GatewayError.malformed("an “id” names one item: leave it out, or “all”, “kind” and “handler”")
     }
-    guard let (shard, number) = WorkDocument.place(id) else {
+    guard let (shard, number) = WorkDocument.parseID(id) else {
         throw GatewayError.malformed("the id “\(id.prefix(200))” is not written KIND/SHARD-NUMBER, as in account/3-17")
     }
     try await request.settleWork(in: shard, number, isDropped: isDropped)
@@ -152,7 +152,7 @@ package struct WorkDocument: Encodable, Sendable {
     }
 
     /// Splits an id such as `account/3-17` into shard and number; nil for any other text.
-    package static func place(_ id: String) -> (shard: ShardID, number: UInt64)? {
+    package static func parseID(_ id: String) -> (shard: ShardID, number: UInt64)? {
         guard let dash = id.lastIndex(of: "-"), let shard = ShardID(String(id[..<dash])),
             let number = UInt64(id[id.index(after: dash)...])
         else { return nil }

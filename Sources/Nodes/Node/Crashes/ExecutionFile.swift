@@ -24,7 +24,7 @@ internal import HoldfastShards
 /// If the file cannot be written, the page is in memory alone and byte 1 is not 0 (see `execution_file.h`).
 final class ExecutionFile: ExecutionRecorder {
     static let fileName = "deciding"
-    private static let size = Int(HOLDFAST_MARK_BYTES)
+    private static let size = Int(HOLDFAST_PAGE_BYTES)
     private let page: UnsafeMutableRawPointer
     private let file: Int32
 
@@ -55,11 +55,11 @@ final class ExecutionFile: ExecutionRecorder {
 
     private init(_ page: UnsafeMutableRawPointer, _ file: Int32) {
         (self.page, self.file) = (page, file)
-        holdfast_set_mark(page, file)
+        holdfast_register_page(page, file)
     }
 
     deinit {
-        holdfast_forget_mark(page)
+        holdfast_unregister_page(page)
         munmap(page, Self.size)
         close(file)
     }
@@ -86,13 +86,13 @@ final class ExecutionFile: ExecutionRecorder {
     private func reattach() {
         let now = time(nil)
         guard now >= nextReattachment else { return }
-        nextReattachment = holdfast_fasten_mark(page, file) == 1 ? 0 : now + Self.reattachmentSeconds
+        nextReattachment = holdfast_reattach_page(page, file) == 1 ? 0 : now + Self.reattachmentSeconds
     }
 
     func begin(
         _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?
     ) {
-        if page.load(fromByteOffset: Int(HOLDFAST_MARK_IS_LOOSE), as: UInt8.self) != 0 { reattach() }
+        if page.load(fromByteOffset: Int(HOLDFAST_PAGE_IS_DETACHED), as: UInt8.self) != 0 { reattach() }
         var writer = Cursor(page: page, offset: Self.first, end: Self.quarter)
         writer.write(kind)
         entity.withUnsafeBytes { writer.write($0) }

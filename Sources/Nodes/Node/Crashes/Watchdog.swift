@@ -111,8 +111,8 @@ final class Watchdog: Sendable {
 private struct ExecutionFileAddress: @unchecked Sendable {
     private let recorder: ExecutionFile
     init(_ recorder: ExecutionFile) { self.recorder = recorder }
-    var step: UInt8 { holdfast_mark_step(recorder.address) }
-    var count: UInt64 { holdfast_mark_count(recorder.address) }
+    var step: UInt8 { holdfast_execution_step(recorder.address) }
+    var count: UInt64 { holdfast_execution_count(recorder.address) }
 }
 
 extension Duration {
@@ -144,7 +144,7 @@ package enum ProcessTraps {
                 holdfast_sleep_milliseconds(100)
                 if clock.now - begun >= stillLimit, isStill() { break }
             }
-            holdfast_last_words("the node did not stop in time and ends without handing over")
+            holdfast_write_crash_report("the node did not stop in time and ends without handing over")
             _exit(128 + signal)
         }
     }

@@ -119,7 +119,7 @@ private final class ReadTicket: Sendable {
 
 extension EventPage {
     /// The answer for a page of the journal. A page that has reached a limit may not be the last.
-    static func response(_ stored: [StoredEvent], limit: Int, through: LogIndex, as form: EventForm?) -> Response {
+    static func response(_ stored: [StoredEvent], limit: Int, through: LogIndex, as form: EventUpcaster?) -> Response {
         let events = stored.map { event in
             var shown = EntityEvent(
                 revision: event.revision, index: event.index, term: event.term, event: JSONText(checked: event.event),

@@ -394,7 +394,7 @@ extension NodeLoop: TransportDelegate {
         return .welcome
     }
 
-    func meet(_ identity: Identity) -> Rejection? {
+    func meet(_ identity: HandshakeIdentity) -> Rejection? {
         guard let node = identity.node else { return nil }
         switch engine.refusal(of: node, file: identity.file, starts: identity.starts, lineage: identity.lineage) {
         case nil:
@@ -477,7 +477,7 @@ extension NodeLoop: TransportDelegate {
 
 extension Engine {
     /// A node's identity from a handshake.
-    func meet(_ identity: Identity) {
+    func meet(_ identity: HandshakeIdentity) {
         guard identity.cluster == cluster, identity.lineage == lineage, let peer = identity.node,
             !identity.address.isEmpty
         else { return }

@@ -75,7 +75,7 @@ extension ModelTables {
             ON CONFLICT (kind, shard) DO UPDATE SET
               log_index = excluded.log_index, id = excluded.id, revision = excluded.revision, error = excluded.error,
               skip = old.skip AND old.id = excluded.id AND old.revision = excluded.revision
-            """, kind, change.item.shard, Int64(clamping: event.place.index.rawValue),
+            """, kind, change.item.shard, Int64(clamping: event.cursor.index.rawValue),
             String(decoding: event.entity, as: UTF8.self), Int64(clamping: event.revision),
             change.error.replacing("\0", with: ""))
     }

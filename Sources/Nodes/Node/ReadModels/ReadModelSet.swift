@@ -231,8 +231,8 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
         let beginning = try await beginning(of: kind, timeout: timeout)
         while true {
             if let text = try? await position(kind), let position = try? FeedPosition(text),
-                position.isOfHistory(of: beginning), position.places.indices.contains(shard),
-                let cursor = position.places[shard], cursor.index >= index
+                position.isOfHistory(of: beginning), position.cursors.indices.contains(shard),
+                let cursor = position.cursors[shard], cursor.index >= index
             {
                 return
             }

@@ -70,7 +70,7 @@ struct RowFollower<Store: RowStore>: Sendable {
             }
             // Reads the next batch while this one is written.
             async let next = batch.hasMore ? read(questions, batch.position, resting, isEnding) : nil
-            let retried = stops.shards.filter { batch.position.places[$0] != position.places[$0] }
+            let retried = stops.shards.filter { batch.position.cursors[$0] != position.cursors[$0] }
             let written = try await store.write(batch, from: position, by: source, retried: retried)
             log(stops.note(written.stopped, retried: retried, version: source.version))
             position = written.position

@@ -78,7 +78,7 @@ struct WrittenBatch: Sendable {
 
     fileprivate func isAtOrAfterStop(_ item: FeedItem) -> Bool {
         guard let stop = stopped[item.shard] else { return false }
-        return item.event.place.index >= stop.item.event.place.index
+        return item.event.cursor.index >= stop.item.event.cursor.index
     }
 }
 
@@ -127,8 +127,8 @@ extension FeedBatch {
     fileprivate func position(from start: FeedPosition, before stopped: [Int: StoppedChange]) -> FeedPosition {
         var end = position
         for (shard, stop) in stopped {
-            let last = events.last { $0.shard == shard && $0.event.place.index < stop.item.event.place.index }
-            end.places[shard] = last?.event.place ?? start.places[shard]
+            let last = events.last { $0.shard == shard && $0.event.cursor.index < stop.item.event.cursor.index }
+            end.cursors[shard] = last?.event.cursor ?? start.cursors[shard]
         }
         return end
     }

@@ -26,7 +26,7 @@ struct Joiner: Sendable {
         }
         guard !seeds.isEmpty else { return .founder(cluster: UniqueID.random()) }
         let blank = try await loop.flatSubmit {
-            let own = Identity(
+            let own = HandshakeIdentity(
                 cluster: nil, node: nil, file: identity.file, starts: identity.starts, address: advertised)
             let listener = BlankListener(own, network, loop: loop, configuration.logger)
             let bound = NIOLoopBound(listener, eventLoop: loop)
@@ -52,7 +52,7 @@ struct Joiner: Sendable {
 
     /// A node with data finds its cluster without seeds, and does not wait for them. But a seed of another cluster
     /// means that folder and command line do not match.
-    private func checkSeeds(belongTo cluster: UniqueID) async throws -> [Identity] {
+    private func checkSeeds(belongTo cluster: UniqueID) async throws -> [HandshakeIdentity] {
         let answers = try await probe(otherSeeds)
         for (seed, answer) in zip(otherSeeds, answers) {
             // A node without a number has not founded its cluster yet.
@@ -66,7 +66,7 @@ struct Joiner: Sendable {
         return answers.compactMap { $0 }
     }
 
-    private func probe(_ seeds: [NetworkAddress]) async throws -> [Identity?] {
+    private func probe(_ seeds: [NetworkAddress]) async throws -> [HandshakeIdentity?] {
         try await EventLoopFuture.whenAllSucceed(
             seeds.map { SeedProbe.ask($0, network, on: loop, configuration.logger) }, on: loop
         ).get()
@@ -182,8 +182,8 @@ enum SeedProbe {
     /// The node that answered; nil if there was none.
     static func ask(
         _ seed: NetworkAddress, _ network: TransportSettings, on loop: any EventLoop, _ logger: Logger
-    ) -> EventLoopFuture<Identity?> {
-        let promise = loop.makePromise(of: Identity?.self)
+    ) -> EventLoopFuture<HandshakeIdentity?> {
+        let promise = loop.makePromise(of: HandshakeIdentity?.self)
         loop.execute {
             var settings = network
             settings.connectTimeout = timeout
@@ -209,7 +209,7 @@ enum SeedProbe {
 private final class BlankListener: TransportDelegate {
     private(set) var transport: Transport!
 
-    init(_ identity: Identity, _ network: TransportSettings, loop: any EventLoop, _ logger: Logger) {
+    init(_ identity: HandshakeIdentity, _ network: TransportSettings, loop: any EventLoop, _ logger: Logger) {
         transport = Transport(loop: loop, identity: identity, settings: network, delegate: self, logger: logger)
     }
 
@@ -222,7 +222,7 @@ private final class BlankListener: TransportDelegate {
 
     func received(_ frame: [UInt8], from client: ConnectionID) { transport.disconnect(client) }
 
-    func meet(_ identity: Identity) -> Rejection? { nil }
+    func meet(_ identity: HandshakeIdentity) -> Rejection? { nil }
     func peerConnected(_ node: NodeID, startCounter: UInt64, version: UInt16, direction: PeerDirection) {}
     func peerDisconnected(_ node: NodeID) {}
     func received(_ frame: [UInt8], from node: NodeID, isBulk: Bool) {}

@@ -24,7 +24,7 @@ struct NodeStarter: Sendable {
     enum Membership {
         /// It is a member already. The members' addresses may have changed: `met` are the nodes that answered at the
         /// seeds.
-        case known(cluster: UniqueID, node: NodeID, met: [Identity])
+        case known(cluster: UniqueID, node: NodeID, met: [HandshakeIdentity])
         /// No seeds, an empty file: the first node of a new cluster.
         case founder(cluster: UniqueID)
         /// The directory has accepted it.
@@ -188,7 +188,7 @@ struct NodeStarter: Sendable {
                 }
                 return opened
             } catch {
-                guard error.isPassing, configuration.startTimeout.map({ clock.now - begun < $0 }) ?? true else {
+                guard error.isTemporary, configuration.startTimeout.map({ clock.now - begun < $0 }) ?? true else {
                     throw NodeError(error)
                 }
                 if error.code != logged {
@@ -283,7 +283,7 @@ struct NodeStarter: Sendable {
     private func startListening(
         _ core: NodeLoop, on address: NetworkAddress, _ recovery: Recovery, _ advertised: String
     ) -> EventLoopFuture<Void> {
-        var identity = Identity(
+        var identity = HandshakeIdentity(
             cluster: core.engine.cluster, node: core.engine.node, file: recovery.identity.file,
             starts: recovery.identity.starts, address: advertised)
         identity.lineage = core.engine.lineage

@@ -85,7 +85,7 @@ private struct KindFindings: Encodable {
     init(_ review: KindReview) {
         (kind, version, newest, entities) = (review.kind, review.version, review.newest, review.entities)
         (remade, differing, undeclared, stranded, misled) = (
-            review.remade, review.differing, review.undeclared, review.stranded, review.misled
+            review.rebuilt, review.differing, review.undeclared, review.stranded, review.misled
         )
         (hasForm, formChange) = (review.hasForm, review.formChange)
         unreadable = review.unreadable.map {

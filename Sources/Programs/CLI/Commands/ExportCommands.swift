@@ -142,7 +142,7 @@ final class LineSink {
         guard fsync(file) == 0 else { throw DurableFile.failed(target) }
         close(file)
         file = -1
-        try DurableFile.place(draft, as: target)
+        try DurableFile.renameWithoutReplacing(draft, to: target)
         Drafts.remove(draft)
     }
 

@@ -299,11 +299,11 @@ struct JournalVerify: AsyncParsableCommand {
         defer { reader.close() }
         let found = try output.verify(reader)
         var lines = found.problems
-        if found.isCut { lines.append("… and more") }
+        if found.hasMoreProblems { lines.append("… and more") }
         if found.isSound { lines.append("sound: \(found.text)") }
         output.show(VerificationReport(found, path: reader.path), lines: lines)
         guard found.isSound else {
-            let count = "\(found.isCut ? "more than " : "")\(counted(found.problems.count, "problem"))"
+            let count = "\(found.hasMoreProblems ? "more than " : "")\(counted(found.problems.count, "problem"))"
             throw CommandFailure.corrupt(
                 source.data.map {
                     "\(reader.path) is damaged: \(count). Stop the node and repair it from its peers: holdfast "

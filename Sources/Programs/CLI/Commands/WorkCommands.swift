@@ -117,7 +117,7 @@ struct OutboxDrop: AsyncParsableCommand {
 }
 
 private func settle(_ id: String, isDropped: Bool, _ options: ClusterOptions, _ output: OutputOptions) async throws {
-    guard let (shard, number) = WorkDocument.place(id) else {
+    guard let (shard, number) = WorkDocument.parseID(id) else {
         throw ValidationError("the id “\(id)” is not written KIND/SHARD-NUMBER, as in account/3-17.")
     }
     try await options.act { try await $0.settleWork(in: shard, number, isDropped: isDropped) }

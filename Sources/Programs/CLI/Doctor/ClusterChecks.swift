@@ -10,14 +10,16 @@ struct ClusterChecks {
     var status: Result<ClusterStatus, Failure>
     /// As any one node knows them; nil from an older program.
     var problems: [Problem]?
-    var heldTimers: HeldTimers?
+    var heldTimers: SuspendedTimers?
     var pausedEffects: [String] = []
 
     static func read(_ cluster: Cluster, timeout: Duration) async -> ClusterChecks {
         do throws(Failure) {
             let (map, status) = try await cluster.health(timeout: timeout)
             var checks = ClusterChecks(status: status, problems: map.problems, pausedEffects: map.pausedEffects ?? [])
-            if let status = try? status.get() { checks.heldTimers = await cluster.heldTimers(status, timeout: timeout) }
+            if let status = try? status.get() {
+                checks.heldTimers = await cluster.suspendedTimers(status, timeout: timeout)
+            }
             return checks
         } catch {
             return ClusterChecks(status: .failure(error))

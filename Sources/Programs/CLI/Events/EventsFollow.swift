@@ -277,7 +277,7 @@ private struct PipedEvents {
             let isOpen = await shown.advance { isBroken = !writeAll(Array((line + "\n").utf8), to: STDOUT_FILENO) }
             guard isOpen, !isBroken, await OutputReader.waitUntilDrained(while: { shown.isOpen }) else { return false }
             let (before, shard) = (positions.position(behind: offset), batch.events[offset].shard)
-            unconfirmed = (shard, before.places[shard])
+            unconfirmed = (shard, before.cursors[shard])
             reader.advance(to: positions.position(behind: offset + 1))
             reader.progress.done(through: before)
             try await reader.progress.acknowledgeIfDue()
@@ -285,7 +285,7 @@ private struct PipedEvents {
         }
         reader.advance(to: batch.position)
         var done = batch.position
-        if let unconfirmed { done.places[unconfirmed.shard] = unconfirmed.cursor }
+        if let unconfirmed { done.cursors[unconfirmed.shard] = unconfirmed.cursor }
         reader.progress.done(through: done)
         try await reader.progress.acknowledgeIfDue()
         return true

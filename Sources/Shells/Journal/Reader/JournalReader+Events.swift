@@ -178,7 +178,7 @@ extension JournalReader {
     /// - Throws: `.corrupt` if an entry's checksum is wrong.
     /// - Complexity: the entries of the returned events; with a filter that matches few events,
     ///   `EventSelection.pageBytesMax` bytes of entries.
-    package func feed(_ id: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventForm? = nil)
+    package func feed(_ id: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventUpcaster? = nil)
         throws(JournalError) -> [UInt8]
     {
         let start: LogCursor
@@ -201,10 +201,10 @@ extension JournalReader {
         guard let term else {
             let oldest = try cursorBeforeFirst(of: id)
             // Only events before the log's start can have been trimmed.
-            return FeedPage(through: oldest, isLast: false, standing: start.index < oldest.index ? .trimmed : .otherLog)
+            return FeedPage(through: oldest, isLast: false, status: start.index < oldest.index ? .trimmed : .otherLog)
                 .encoded()
         }
-        guard term == start.term else { return FeedPage(through: start, isLast: false, standing: .otherLog).encoded() }
+        guard term == start.term else { return FeedPage(through: start, isLast: false, status: .otherLog).encoded() }
         return walk.encodedPage(through: through)
     }
 

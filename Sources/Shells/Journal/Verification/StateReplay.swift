@@ -269,7 +269,7 @@ final class StateReplay {
             if kind.review.undeclaredExample == nil { kind.review.undeclaredExample = difference() }
             return
         }
-        kind.review.remade += 1
+        kind.review.rebuilt += 1
         if stored.version ?? 0 < kind.runtime.version, let upgraded = kind.runtime.upgraded(stored), upgraded != made {
             kind.review.misled += 1
             if kind.review.misledExample == nil {
@@ -307,7 +307,7 @@ public struct KindReview: Hashable, Sendable {
     public var entities: Int64 = 0
     /// States of other or unknown code versions. This program rebuilds them from their events, or by the kind's
     /// `upgrade`.
-    public var remade: Int64 = 0
+    public var rebuilt: Int64 = 0
     /// How many of those would change a member that they already had, and an example.
     public var differing: Int64 = 0
     public var difference: String?
@@ -352,7 +352,7 @@ public struct KindReview: Hashable, Sendable {
         var sum = self
         sum.newest = max(newest, other.newest)
         sum.entities += other.entities
-        sum.remade += other.remade
+        sum.rebuilt += other.rebuilt
         sum.differing += other.differing
         sum.difference = difference ?? other.difference
         sum.undeclared += other.undeclared

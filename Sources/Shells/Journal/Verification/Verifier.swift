@@ -62,7 +62,7 @@ public struct Verification: Hashable, Sendable {
     /// One line per problem, at most `problemsMax`; empty for an intact journal.
     public var problems: [String] = []
     /// Whether there were more problems than `problems` lists.
-    public var isCut = false
+    public var hasMoreProblems = false
     /// The problems that a change of a kind's code cannot explain.
     package var damage: [String] = []
 
@@ -71,7 +71,7 @@ public struct Verification: Hashable, Sendable {
 
     mutating func note(_ problem: String, isDamage: Bool = true) {
         if isDamage, damage.count < Self.problemsMax { damage.append(problem) }
-        if problems.count < Self.problemsMax { problems.append(problem) } else { isCut = true }
+        if problems.count < Self.problemsMax { problems.append(problem) } else { hasMoreProblems = true }
     }
 
     mutating func note(_ error: JournalError) { note(error.message) }

@@ -114,7 +114,7 @@ public final class ClientConnection {
 @available(*, unavailable) extension ClientConnection: Sendable {}
 
 extension ClientConnection: DialingOwner {
-    var identity: Identity { hello.identity }
+    var identity: HandshakeIdentity { hello.identity }
 
     func opened(_ connection: Connection, _ welcome: Welcome) {
         connection.acceptFrames(upTo: settings.frameBytesMax)

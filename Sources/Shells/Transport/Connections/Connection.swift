@@ -4,7 +4,7 @@ import NIOSSL
 
 /// Gets the events of a connection, on the event loop.
 protocol ConnectionOwner: AnyObject {
-    var identity: Identity { get }
+    var identity: HandshakeIdentity { get }
     func admit(_ hello: Hello, on connection: Connection) -> Admission
     /// The hello was accepted, and the welcome is on its way.
     func accepted(_ hello: Hello, on connection: Connection)

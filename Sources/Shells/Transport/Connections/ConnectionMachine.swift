@@ -60,7 +60,7 @@ struct ConnectionMachine: Sendable {
     }
 
     /// Applies the owner's decision on the hello. Returns the welcome to send, or the rejection to send before closing.
-    mutating func decide(_ admission: Admission, as identity: Identity) -> HandshakeMessage {
+    mutating func decide(_ admission: Admission, as identity: HandshakeIdentity) -> HandshakeMessage {
         guard case .deciding(let version) = state else { preconditionFailure("a decision without a hello") }
         switch admission {
         case .welcome:

@@ -35,7 +35,7 @@ final class Dialer: DialingOwner {
         isWanted = !isBulk
     }
 
-    var identity: Identity { transport.identity }
+    var identity: HandshakeIdentity { transport.identity }
     var connection: Connection? { if case .open(let connection) = state { connection } else { nil } }
 
     /// Dials now, unless the stream is open or under way.

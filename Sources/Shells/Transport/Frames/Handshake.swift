@@ -7,7 +7,7 @@ public enum WireVersion {
 }
 
 /// Identifies a side of a connection in the handshake.
-public struct Identity: Hashable, Sendable {
+public struct HandshakeIdentity: Hashable, Sendable {
     /// Nil: not (yet) part of a cluster, or a client that accepts any.
     public var cluster: UniqueID?
     /// Nil: a client, or a node that has not joined.
@@ -32,8 +32,8 @@ public struct Identity: Hashable, Sendable {
     }
 
     /// A client's identity, without file and address. With a `cluster`, nodes of other clusters reject it.
-    public static func client(of cluster: UniqueID? = nil) -> Identity {
-        Identity(cluster: cluster, node: nil, file: .zero, starts: StartHistory(), address: "")
+    public static func client(of cluster: UniqueID? = nil) -> HandshakeIdentity {
+        HandshakeIdentity(cluster: cluster, node: nil, file: .zero, starts: StartHistory(), address: "")
     }
 
     /// Why a node with this identity must reject `hello`; nil if its owner may decide.
@@ -75,12 +75,12 @@ public struct Hello: Hashable, Sendable {
     /// Protocol versions that the sender speaks.
     public var versions: ClosedRange<UInt16>
     public var role: Role
-    public var identity: Identity
+    public var identity: HandshakeIdentity
     /// The node that the sender means to reach; nil: any.
     public var expected: NodeID?
 
     public init(
-        role: Role, identity: Identity, expected: NodeID? = nil,
+        role: Role, identity: HandshakeIdentity, expected: NodeID? = nil,
         versions: ClosedRange<UInt16> = WireVersion.supported
     ) {
         self.versions = versions
@@ -113,9 +113,9 @@ public struct Hello: Hashable, Sendable {
 public struct Welcome: Hashable, Sendable {
     /// The version both sides speak from now on: the highest they share.
     public var version: UInt16
-    public var identity: Identity
+    public var identity: HandshakeIdentity
 
-    public init(version: UInt16, identity: Identity) {
+    public init(version: UInt16, identity: HandshakeIdentity) {
         self.version = version
         self.identity = identity
     }

@@ -92,7 +92,7 @@ enum HandshakeMessage: Hashable, Sendable {
 }
 
 extension ByteWriter {
-    fileprivate mutating func write(_ identity: Identity) {
+    fileprivate mutating func write(_ identity: HandshakeIdentity) {
         write(identity.cluster ?? .zero)
         write(identity.node?.rawValue ?? 0)
         write(identity.file)
@@ -117,14 +117,14 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    fileprivate mutating func readIdentity() throws(MalformedBytes) -> Identity {
+    fileprivate mutating func readIdentity() throws(MalformedBytes) -> HandshakeIdentity {
         let cluster = try readUniqueID()
         let node = try read(UInt32.self)
         let file = try readUniqueID()
         let start = try read(UInt64.self)
         let process = try readUniqueID()
         guard start > 0 || process == .zero else { throw MalformedBytes("a process without a start of its journal") }
-        let identity = Identity(
+        let identity = HandshakeIdentity(
             cluster: cluster == .zero ? nil : cluster, node: node == 0 ? nil : NodeID(node),
             file: file, starts: StartHistory(count: start, process: process),
             address: try readShortString())

@@ -192,7 +192,7 @@ extension Simulation {
     }
 
     /// Lets the author's load check what callers saw.
-    private func judge(_ load: AuthorLoad) {
+    private func judge(_ load: EntityLoad) {
         var records: [String: [EntryRecord]] = [:]
         for shard in watch.directory.shards {
             for (_, record) in watch.records(shard.group) where !record.entity.isEmpty {

@@ -11,11 +11,11 @@ public struct Mutation: Sendable {
     /// Faults that make a run likely to notice it. One that is listed twice should strike twice.
     public var faults: [SimulatedFault]
     /// The load that it needs, if not counters.
-    public let load: AuthorLoad?
+    public let load: EntityLoad?
 
     private init(
         _ name: String, _ broken: BrokenRules, _ seed: UInt64, _ rule: String, faults: [SimulatedFault] = [],
-        load: AuthorLoad? = nil
+        load: EntityLoad? = nil
     ) {
         self.faults = faults
         self.load = load
@@ -88,12 +88,12 @@ public struct Mutation: Sendable {
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint has the request keys and their replies"),
         Mutation(
             "execute-expired-session", .executeExpiredSession, 5, "a forgotten session is never treated as a new one"),
-        Mutation("tell-uncommitted", .tellUncommitted, 3, "nothing uncommitted is shown to anyone"),
+        Mutation("tell-uncommitted", .showUncommitted, 3, "nothing uncommitted is shown to anyone"),
         Mutation("decide-retry-again", .decideRetryAgain, 4, "a retry waits for its original"),
         Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
         Mutation("keep-lost-proposals", .keepLostProposals, 95, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("take-any-place", .takeAnyPlace, 21, "a session's epoch comes from its shard"),
+        Mutation("take-any-place", .acceptAnyEpoch, 21, "a session's epoch comes from its shard"),
         Mutation(
             "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 14, "an installed checkpoint brings its request ids"),
     ]
@@ -191,7 +191,7 @@ public struct Mutation: Sendable {
             "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
             faults: [.crashAll], load: .purses),
         Mutation(
-            "forget-lanes", .forgetLanes, 330, "a checkpoint has the numbers of messages from other shards",
+            "forget-lanes", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
         Mutation("send-unnumbered", .sendUnnumbered, 2, "a message has one number in all attempts", load: .purses),
         Mutation(

@@ -75,7 +75,7 @@ extension Simulation {
             return fail("reader \(reader.number) got an answer that is not a page of events")
         }
         let shard = reader.shard
-        switch page.standing {
+        switch page.status {
         case .there:
             check(page, of: shard, reader)
             reader.cursors[shard] = page.through
@@ -87,7 +87,7 @@ extension Simulation {
         case .trimmed, .otherLog:
             guard !reader.asksOwner else {
                 return fail(
-                    "reader \(reader.number) gets \(page.standing) of shard \(shard) behind \(reader.question.start)")
+                    "reader \(reader.number) gets \(page.status) of shard \(shard) behind \(reader.question.start)")
             }
             reader.asksOwner = true
             return
@@ -110,7 +110,7 @@ extension Simulation {
             from = cursor
         } else if scenario.settings.retainedEntries != nil, let first = page.events.first {
             // Events that were trimmed before may be missing.
-            from.index = first.place.index.previous
+            from.index = first.cursor.index.previous
         }
         // A trimmed shard may have no events left.
         let isTrimmed =
@@ -155,11 +155,11 @@ extension Simulation {
         let cursor = if case .after(let cursor) = selection.start { cursor } else { before }
         let page: [UInt8]
         if cursor.index < before.index {
-            page = FeedPage(through: before, isLast: false, standing: .trimmed).encoded()
+            page = FeedPage(through: before, isLast: false, status: .trimmed).encoded()
         } else if cursor.index > group.last.index
             || (cursor.index > before.index ? group.entry(cursor.index)?.term : before.term) != cursor.term
         {
-            page = FeedPage(through: cursor, isLast: false, standing: .otherLog).encoded()
+            page = FeedPage(through: cursor, isLast: false, status: .otherLog).encoded()
         } else {
             var walk = FeedWalk(selection, from: cursor)
             for entry in group.entries where entry.index > cursor.index && entry.index <= load.through && !walk.isFull {

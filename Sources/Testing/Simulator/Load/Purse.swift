@@ -175,12 +175,12 @@ struct Purse<Code: PurseCode>: Entity {
     }
 }
 
-extension AuthorLoad {
+extension EntityLoad {
     /// Purses with two versions of their code send each other money, under every fault. At the end, no money may be
     /// lost or created, every bell must have rung and none early, and every effect must have ended once.
-    public static var purses: AuthorLoad {
+    public static var purses: EntityLoad {
         let kind = Kind(runtime: KindRuntime(Purse<SecondPurse>.self), command: purseCommand) { _ in .wholeState }
-        var load = AuthorLoad([kind]) { records, _ in PurseBook(records[Purse<SecondPurse>.kind] ?? []).problem }
+        var load = EntityLoad([kind]) { records, _ in PurseBook(records[Purse<SecondPurse>.kind] ?? []).problem }
         load.older = KindRuntime(Purse<FirstPurse>.self)
         return load
     }

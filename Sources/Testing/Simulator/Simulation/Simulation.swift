@@ -34,7 +34,7 @@ public final class Simulation {
     let broken: BrokenRules
     let cluster: UniqueID
     /// The requests that callers send, if not increments and reads of counters.
-    let load: AuthorLoad?
+    let load: EntityLoad?
     let runtime: KindRuntime
     /// The run's generator, followed by those of `scenario.faults`.
     private var generators: [RandomGenerator]
@@ -89,7 +89,7 @@ public final class Simulation {
     ///     without.
     ///   - faults: those that the seed chooses from.
     public init(
-        seed: UInt64, load: AuthorLoad? = nil, mutation: Mutation? = nil, readers: Int = 0,
+        seed: UInt64, load: EntityLoad? = nil, mutation: Mutation? = nil, readers: Int = 0,
         faults: [SimulatedFault] = SimulatedFault.allCases, trace: ((String) -> Void)? = nil
     ) {
         self.seed = seed

@@ -50,7 +50,7 @@ private final class Trio {
             let (sender, outputs) = queue.removeFirst()
             var next = Outputs()
             if outputs.hardStateChanged || !outputs.entries.isEmpty {
-                groups[sender].persisted(groups[sender].persistenceMark, now: now, into: &next)
+                groups[sender].persisted(groups[sender].persistencePoint, now: now, into: &next)
             }
             if let commit = outputs.committed { groups[sender].applied(through: commit) }
             groups[sender].replicate(now: now, into: &next)

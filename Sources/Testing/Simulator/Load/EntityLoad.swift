@@ -7,7 +7,7 @@ internal import HoldfastProtocol
 package import HoldfastShards
 
 /// A load with an author's entities in place of the counters, and the check of its results.
-public struct AuthorLoad: Sendable {
+public struct EntityLoad: Sendable {
     /// Returns a random command or query.
     public typealias Draw = @Sendable (inout RandomGenerator) -> EncodedMessage
     /// Finds a problem in what callers saw, given each kind's committed records in the order of its shards' logs.
