@@ -37,6 +37,18 @@ struct LocalClusterTests {
         try? FileManager.default.removeItem(atPath: folder)
     }
 
+    @Test func `looking a kind up ends at the caller's time-out, not at the default of ten seconds`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await Node.start(configuration("a"), kinds: [Counter.self])
+        try await node.waitUntilReady()
+        let cluster = try await Cluster.connect(to: [node.address])
+        await node.stop()
+        let start = ContinuousClock.now
+        await #expect(throws: Failure.self) { try await cluster.entities(Counter.self, timeout: .milliseconds(100)) }
+        #expect(ContinuousClock.now - start < .seconds(9))
+        await cluster.close()
+    }
+
     @Test func `three nodes keep a counter, and any node answers`() async throws {
         let one = try await Node.start(configuration("one"))
         try await one.waitUntilReady()

@@ -86,7 +86,7 @@ public struct EngineSettings: Sendable {
     public var commitFlushInterval: Span = .milliseconds(250)
     /// Entries and bytes read from the journal at once for a follower that is far behind.
     public var catchUpBytesMax = 1 << 20
-    /// Entries that each shard keeps behind its newest checkpoint; nil keeps the whole history.
+    /// How many of its newest entries each shard keeps at least; nil keeps the whole history.
     public var retainedEntries: Int?
     /// How many more entries a shard keeps for consumers that have not acknowledged them; 0 waits for no consumer.
     public var unreadEntriesMax = 1_000_000

@@ -16,10 +16,10 @@ public protocol ClusterAccess: Sendable {
 
 extension ClusterAccess {
     /// - Throws: `.unknownKind` if no node has registered the kind.
-    package func requireKind(_ kind: String) async throws(Failure) {
+    package func requireKind(_ kind: String, timeout: Duration) async throws(Failure) {
         // Only the coordinator can know for sure that a kind does not exist.
-        var isKnown = try await clusterMap().kinds.contains { $0.name == kind }
-        if !isKnown { isKnown = try await status().shards.contains { $0.shard.hasPrefix(kind + "/") } }
+        var isKnown = try await clusterMap(timeout: timeout).kinds.contains { $0.name == kind }
+        if !isKnown { isKnown = try await status(timeout: timeout).shards.contains { $0.shard.hasPrefix(kind + "/") } }
         guard isKnown else {
             throw Failure(
                 .unknownKind, "the cluster has no entity kind named “\(kind)”; a node that runs it registers it")

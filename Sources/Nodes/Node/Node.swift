@@ -186,7 +186,7 @@ public final class Node: ClusterAccess, Service {
     public func entities<E: Entity>(_ kind: E.Type, timeout: Duration = .seconds(10)) async throws(Failure)
         -> EntityCollection<E>
     {
-        try await requireKind(kind.kind)
+        try await requireKind(kind.kind, timeout: timeout)
         return EntityCollection(channel: self, timeout: timeout)
     }
 

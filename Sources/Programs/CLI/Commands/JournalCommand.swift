@@ -156,8 +156,8 @@ struct JournalRetention: ShowingCommand {
         commandName: "retention",
         abstract: "Show how much history each shard has, and how much --retain would delete.",
         discussion: """
-            By default a node keeps the whole history. `holdfast node --retain N` keeps N entries of each shard \
-            before its newest checkpoint. Older entries are deleted once a majority of the shard's replicas has a \
+            By default a node keeps the whole history. `holdfast node --retain N` keeps the newest N entries of \
+            each shard. Older entries are deleted once a majority of the shard's replicas has a \
             checkpoint that includes them. Entities' states, request ids and revisions stay, their older events do \
             not. `holdfast journal compact` then makes the file smaller.
             """)

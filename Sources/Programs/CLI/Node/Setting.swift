@@ -116,8 +116,8 @@ extension Setting {
             "Shards of each kind; fixed once the kind is registered."),
         Setting(
             "retain", \.retain, .number(0...1 << 40), "entries",
-            "Keep this many entries of each shard before its newest checkpoint. Without it, the whole history "
-                + "is kept."
+            "Keep this many of each shard's newest entries, and all after its checkpoint. Without it, the whole "
+                + "history is kept."
         ) { $0.node.engine.retainedEntries = $1 },
         Setting(
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,

@@ -9,21 +9,33 @@ struct CrashTestCommand: AsyncParsableCommand {
         commandName: "crash-test",
         abstract: "Kill real nodes in mid-workload, and prove that nothing was lost, doubled or reordered.",
         discussion: """
-            Starts nodes of this program on ports of 127.0.0.1, loads them with concurrent callers, and strikes them by faults drawn \
-            from a seed. Every increment has one request id and is retried until it is answered. After the run comes the proof: each \
-            counter's history is linearizable; every answered request is exactly once in every replica's journal, as it was answered; \
-            balances are the sums of the events; the replicas' journals are equal. Exit code 0 only if all of it holds; otherwise \
-            everything is kept, and the seed and the folder are printed.
+            Starts nodes of this program on 127.0.0.1, loads them with concurrent callers, some over HTTP, and injects \
+            faults drawn from a seed. Each increment has one request id and is retried until it is answered.
 
-            Faults: kill (kill -9 of up to a minority), killall (of all nodes at once), pause (SIGSTOP), terminate (SIGTERM), point (a node \
-            ends itself at a named point of its journal's work), cut (nodes cut off by a relay, whole, one way or in part), netns (the same with network namespaces; takes \
-            root, and no relay beside it), delay (late bytes, \
-            connections broken in mid-frame), full (disks filled and freed; takes root), flip (a bit flipped in a killed node's file), old (an \
-            old copy of a folder put back), twice (two processes on one folder), reader and locker (a program from outside holds a \
-            transaction on a node's file), clock (wall clocks step by minutes, days, decades, or to the end of their range), gone (a running \
-            node's folder or file is moved, deleted or cut short), trap and loop (an entity's code traps or never returns), upgrade (nodes are \
-            rolled between an earlier program and this one; takes --earlier). `all` is all of them but netns and upgrade. A part of the \
-            callers goes through HTTP.
+            Then it checks that each counter's history is linearizable, that each answered request is in every \
+            replica's journal exactly once, that balances are the sums of the events, and that the journals are equal. \
+            If a check fails, it keeps all files and prints the seed and the folder.
+
+            Faults (`all` is all but netns and upgrade):
+              kill       kill -9 of up to a minority
+              killall    kill -9 of all nodes at once
+              pause      SIGSTOP
+              terminate  SIGTERM
+              point      a node kills itself in the middle of its journal's work
+              cut        a relay partitions nodes: fully, one way or partly
+              netns      the same with network namespaces; needs root, and no relay
+              delay      late bytes, and connections that break in mid-frame
+              full       disks are filled and freed; needs root
+              flip       a bit flips in a killed node's file
+              old        an old copy of a folder is put back
+              twice      two processes run on one folder
+              reader     another program keeps a read transaction open
+              locker     another program holds the write lock
+              clock      wall clocks jump by minutes to decades, or to their limit
+              gone       a running node's files are moved, deleted or truncated
+              trap       an entity's code traps
+              loop       an entity's code never returns
+              upgrade    nodes switch between --earlier and this program
             """)
 
     @Option(number: "How many nodes. Default: 3.", in: 1...9)
@@ -39,7 +51,7 @@ struct CrashTestCommand: AsyncParsableCommand {
     var seed: UInt64?
 
     @Option(
-        number: "Faults follow each other after so many times less undisturbed load than usual. Default: 1.",
+        number: "Divides the pause between faults. Default: 1.",
         in: 1...100)
     var pace: Int64 = 1
 
@@ -51,7 +63,7 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Where to keep journals and logs, also of a run that passes. Default: a new folder, taken away after a run that passes.",
+            "Where to keep journals and logs. Default: a new folder, which is deleted if the run passes.",
             valueName: "dir"))
     var folder: String?
 

@@ -14,18 +14,18 @@ struct SimulateCommand: AsyncParsableCommand {
             callers. The same seed gives the same run, on every machine. Exit code 0 if every rule held; otherwise the seed is \
             printed, with the command that runs it again.
 
-              holdfast simulate --seeds 2000        two thousand runs, and how often each hazard came about
+              holdfast simulate --seeds 2000        two thousand runs, and how often each hazard occurred
               holdfast simulate --seed 17 --verbose one run, step by step
               holdfast simulate --exhaustive        every state of a small group
             """)
 
-    @Option(number: "Run this one.")
+    @Option(number: "Run this seed.")
     var seed: UInt64?
 
-    @Option(number: "Run so many, one after the other. Default: 100.", in: 1...100_000_000)
+    @Option(number: "Run this many seeds. Default: 100.", in: 1...100_000_000)
     var seeds: Int?
 
-    @Option(number: "The first of them. Default: 1.")
+    @Option(number: "The first of these seeds. Default: 1.")
     var from: UInt64 = 1
 
     @Flag(help: "Instead: visit every state of a small group of three nodes, breadth first.")

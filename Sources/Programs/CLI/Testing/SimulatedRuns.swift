@@ -61,7 +61,7 @@ extension SimulateCommand {
     }
 }
 
-private func replayCommand(_ seed: UInt64, _ mutation: Mutation? = nil) -> String {
+private func replayCommand(_ seed: UInt64, _ mutation: Mutation?) -> String {
     "holdfast simulate --seed \(seed) --verbose" + (mutation.map { " --mutation \($0.name)" } ?? "")
 }
 
@@ -102,7 +102,7 @@ extension SimulateCommand {
         }
         if StandardError.isTerminal { StandardError.write("\r\u{1B}[K") }
         let seconds = (clock.now - start) / .seconds(1)
-        output.show(CampaignSummary(campaign, from, seconds), lines: lines(campaign, seconds))
+        output.show(CampaignSummary(campaign, from, mutation, seconds), lines: lines(campaign, seconds))
         try conclude(campaign)
     }
 
@@ -111,7 +111,7 @@ extension SimulateCommand {
             throw CommandFailure(
                 .journal, "rule-broken",
                 "\(campaign.failures.count) of \(counted(campaign.runs, "run")) broke a rule; "
-                    + "the first is seed \(first.seed): \(replayCommand(first.seed))"
+                    + "the first is seed \(first.seed): \(replayCommand(first.seed, mutation))"
             )
         }
         guard campaign.passed else {
@@ -149,7 +149,7 @@ extension SimulateCommand {
             var replay: String
         }
 
-        init(_ campaign: Campaign, _ from: UInt64, _ seconds: Double) {
+        init(_ campaign: Campaign, _ from: UInt64, _ mutation: Mutation?, _ seconds: Double) {
             runs = campaign.runs
             self.from = from
             passed = campaign.passed
@@ -159,7 +159,7 @@ extension SimulateCommand {
             operations = campaign.operations
             committed = campaign.committed
             failures = campaign.failures.map {
-                FailedRun(seed: $0.seed, violation: $0.violation ?? "", replay: replayCommand($0.seed))
+                FailedRun(seed: $0.seed, violation: $0.violation ?? "", replay: replayCommand($0.seed, mutation))
             }
             blindSpots = campaign.runs < Campaign.runsForHazards ? [] : campaign.blindSpots
             (faults, hazards) = (NamedCount.faults(campaign.tally), NamedCount.hazards(campaign.tally))
