@@ -178,7 +178,7 @@ struct KindVersionTests {
         three = try await start("three", Basket<First>.self, seeds: [one.address])
         try await three.waitUntilReady()
         try await one.waitUntilSettled()
-        let rebuilt = try await one.remake(nil, of: "basket")
+        let rebuilt = try await one.rebuildStates(nil, of: "basket")
         #expect(rebuilt.entities == 2 && rebuilt.nodes.count == 3 && rebuilt.pending.isEmpty, "\(rebuilt)")
         // Another entry ends the quarantine.
         var reply: UInt32?

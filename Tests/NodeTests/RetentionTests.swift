@@ -55,7 +55,7 @@ struct RetentionTests {
             try await clock.sleep(for: .milliseconds(20))
         }
         #expect(try logs("one")[shard]?.lowerBound ?? 0 > 50)
-        let failure = await #expect(throws: Failure.self) { _ = try await one.remake("alice", of: "counter") }
+        let failure = await #expect(throws: Failure.self) { _ = try await one.rebuildStates("alice", of: "counter") }
         #expect(failure?.code.rawValue == "events-trimmed")
         #expect(try await counters["alice"].ask(Counter.Balance()) == 7)
 

@@ -63,7 +63,7 @@ struct ClusterVerificationTests {
         three = try await start("three", Basket<Sound>.self, seeds: [one.address])
         try await three.waitUntilReady()
         try await one.waitUntilSettled()
-        _ = try await one.remake(nil, of: "basket")
+        _ = try await one.rebuildStates(nil, of: "basket")
         let repaired = try await verify(one)
         #expect(repaired.sound && repaired.differing.isEmpty, "\(repaired)")
         for node in [three, two, one] { await node.stop() }

@@ -115,9 +115,9 @@ extension Response {
         RequestFailure(.notCommitted, .unavailable, "nothing happened", retryAfterMilliseconds: 20))
     static let unknown = Response.failed(RequestFailure(.unknown, .timedOut, "it may have taken effect"))
 
-    static func expired(place: Int64?) -> Response {
+    static func expired(epoch: Int64?) -> Response {
         var failure = RequestFailure(.invalid, .sessionExpired, "the session is forgotten")
-        failure.place = place
+        failure.place = epoch
         return .failed(failure)
     }
 }

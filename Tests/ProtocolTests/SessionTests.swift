@@ -26,14 +26,14 @@ import Testing
 
     @Test
     func
-        `a command whose session is forgotten goes on at the place that the shard names, if it cannot have taken effect`()
+        `a command whose session is forgotten goes on at the epoch that the shard names, if it cannot have taken effect`()
         throws
     {
         var program = Program()
         let call = program.begin(.increment())
         let old = try #require(program.session(call))
         #expect(old.opened == 0)
-        program.answer(call, .expired(place: 7))
+        program.answer(call, .expired(epoch: 7))
         let new = try #require(program.session(call))
         #expect(new.client != old.client)
         #expect(new.opened == 7)
@@ -45,7 +45,7 @@ import Testing
     @Test func `calls of one forgotten session go on in one new session`() {
         var program = Program()
         let calls = (0..<5).map { _ in program.begin(.increment()) }
-        for (place, call) in calls.enumerated() { program.answer(call, .expired(place: Int64(place) + 3)) }
+        for (epoch, call) in calls.enumerated() { program.answer(call, .expired(epoch: Int64(epoch) + 3)) }
         #expect(Set(calls.map { program.session($0)?.client }).count == 1)
         #expect(calls.map { program.session($0)?.number } == [1, 2, 3, 4, 5])
         #expect(program.session(calls[4])?.opened == 3)
@@ -54,14 +54,14 @@ import Testing
     @Test func `a shard that forgets every session is not asked without a pause`() {
         var program = Program()
         let call = program.begin(.increment(), timeout: .seconds(5))
-        var place: Int64 = 0
-        while program.answers[call] == nil, place < 1_000 {
-            place += 1
-            program.answer(call, .expired(place: place))
+        var epoch: Int64 = 0
+        while program.answers[call] == nil, epoch < 1_000 {
+            epoch += 1
+            program.answer(call, .expired(epoch: epoch))
             program.resume()
         }
         #expect(program.failure(call)?.outcome == .notCommitted)
-        #expect(place < 150)
+        #expect(epoch < 150)
     }
 
     @Test func `a command whose session is forgotten is never sent under another id if it may have taken effect`() {
@@ -69,7 +69,7 @@ import Testing
         let call = program.begin(.increment())
         program.lose(call)
         program.resume()
-        program.answer(call, .expired(place: 7))
+        program.answer(call, .expired(epoch: 7))
         #expect(program.failure(call)?.outcome == .unknown)
         #expect(program.failure(call)?.failure.code == .sessionExpired)
         #expect(program.sent.count == 2)

@@ -34,7 +34,7 @@ struct MadeUpFeed {
                             FeedItem(
                                 shard: shard,
                                 event: FeedEvent(
-                                    entity: Array(id.utf8), revision: revisions[id]!, place: place,
+                                    entity: Array(id.utf8), revision: revisions[id]!, cursor: place,
                                     event: Array(#"{"incremented":{"by":\#(number * amount)}}"#.utf8),
                                     requestKey: nil, recordedAt: .zero)))
                     }

@@ -8,22 +8,22 @@ import Testing
 struct SessionEpochTests {
 
     private func begin(
-        _ leader: inout Leader, _ client: UInt64, at place: Int64, wall: Int64 = 1_000
+        _ leader: inout Leader, _ client: UInt64, at epoch: Int64, wall: Int64 = 1_000
     ) -> Submission {
         leader.replica.machine.submit(
-            .increment(by: 1, .request(1, of: client, opened: place)), wall: WallTime(milliseconds: wall))
+            .increment(by: 1, .request(1, of: client, opened: epoch)), wall: WallTime(milliseconds: wall))
     }
 
     @Test(
-        "a session begins at a place that the shard has given, whatever the wire says",
+        "a session begins at a epoch that the shard has given, whatever the wire says",
         arguments: [2, 1_700_000_000_000, .max - 1, .max, .min] as [Int64])
-    func strange(place: Int64) throws {
+    func strange(epoch: Int64) throws {
         var leader = try Leader()
         _ = try leader.run(.increment(by: 1, .request(1, of: 1)))
         #expect(leader.replica.machine.nextSessionEpoch == 1)
-        #expect(begin(&leader, 2, at: place).code == .sessionExpired)
+        #expect(begin(&leader, 2, at: epoch).code == .sessionExpired)
         // A known session does not allow a later one of its client.
-        #expect(begin(&leader, 1, at: place).code == .sessionExpired)
+        #expect(begin(&leader, 1, at: epoch).code == .sessionExpired)
         #expect(begin(&leader, 2, at: 0).isProposal)
         #expect(begin(&leader, 2, at: 1).isProposal)
     }
@@ -32,17 +32,17 @@ struct SessionEpochTests {
     func next() throws {
         var leader = try Leader(settings: SessionTests.settings { $0.memory.sessionsMax = 1 })
         for client in 1...5 as ClosedRange<UInt64> {
-            let place = leader.replica.machine.nextSessionEpoch
-            #expect(place == Int64(client) - 1)
-            _ = try leader.run(.increment(by: 1, .request(1, of: client, opened: place)))
-            if client > 1 { #expect(begin(&leader, 9, at: place - 1).code == .sessionExpired) }
+            let epoch = leader.replica.machine.nextSessionEpoch
+            #expect(epoch == Int64(client) - 1)
+            _ = try leader.run(.increment(by: 1, .request(1, of: client, opened: epoch)))
+            if client > 1 { #expect(begin(&leader, 9, at: epoch - 1).code == .sessionExpired) }
             try leader.replica.checkpoint()
             try leader.replica.restart()
-            #expect(leader.replica.machine.nextSessionEpoch == place + 1)
+            #expect(leader.replica.machine.nextSessionEpoch == epoch + 1)
         }
     }
 
-    @Test("a client's clock is no place")
+    @Test("a client's clock is no epoch")
     func clocks() throws {
         var leader = try Leader()
         let (now, hour): (Int64, Int64) = (1_700_000_000_000, 3_600_000)
@@ -52,7 +52,7 @@ struct SessionEpochTests {
         #expect(begin(&leader, 1, at: now, wall: now).code == .sessionExpired)
     }
 
-    @Test("a shard that has taken the last place there is says so without an overflow")
+    @Test("a shard that has taken the last epoch there is says so without an overflow")
     func last() throws {
         let table = SessionTable(settings: ShardSettings(), restored: [], forgottenOpened: .max)
         #expect(table.nextEpoch == .max)

@@ -103,10 +103,10 @@ extension SimulateCommand {
         if StandardError.isTerminal { StandardError.write("\r\u{1B}[K") }
         let seconds = (clock.now - start) / .seconds(1)
         output.show(CampaignSummary(campaign, from, mutation, seconds), lines: lines(campaign, seconds))
-        try conclude(campaign)
+        try conclude(campaign, mutation)
     }
 
-    private func conclude(_ campaign: Campaign) throws {
+    private func conclude(_ campaign: Campaign, _ mutation: Mutation?) throws {
         if let first = campaign.failures.first {
             throw CommandFailure(
                 .journal, "rule-broken",

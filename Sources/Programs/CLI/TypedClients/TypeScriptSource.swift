@@ -12,7 +12,7 @@ struct TypeScriptSource {
         ]
         lines.append(String(decoding: PackageResources.client_ts, as: UTF8.self))
         lines += [
-            "const _filters = \(Self.literal(.array(ListParameter.filters.map { .string($0.rawValue) }))) as const;",
+            "const _filters = \(ListParameter.filters.map(\.rawValue)) as const;",
             "type _Filters = { [name in (typeof _filters)[number]]?: string };", "",
         ]
         for declaration in client.declarations { lines += declare(declaration) + [""] }
