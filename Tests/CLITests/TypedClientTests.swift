@@ -58,6 +58,24 @@ import Testing
         #expect(result.code == 0 && result.output == "import_ True\n", "\(result.output)")
     }
 
+    @Test func `a list in Python sends its filters, and refuses other arguments`() throws {
+        let use = """
+
+            client = Client('http://localhost')
+            client._call = lambda method, path, *_: print(path) or {'entities': [], 'next': None}
+            list(client.none.entities(where='a<1', prefix=''))
+            try:
+                list(client.none.entities(select='a'))
+            except TypeError as error:
+                print(error)
+
+            """
+        guard let result = try runTool("python3", ["-B"], on: client.source(in: .python) + use, ending: ".py") else {
+            return
+        }
+        #expect(result.output == "/v1/entities/none?where=a%3C1\nentities() has no filter named select\n")
+    }
+
     @Test func `names that TypeScript cannot have are changed, and stay what they are for the node`() throws {
         let source = client.source(in: .typescript)
         let lines = [

@@ -230,6 +230,8 @@ class Kind(Generic[_Entity, _State, _Event]):
 
     def entities(self, **filters: Unpack[_Filters]) -> Iterator[Listed[_State]]:
         """Lists all entities with events. `where` is an SQLite expression over id, revision and state: state->>'balance' < 10"""
+        if unknown := filters.keys() - _Filters.__annotations__.keys():
+            raise TypeError(f"entities() has no filter named {min(unknown)}")
         choices = {name: value for name, value in filters.items() if value}
         while True:
             page = self._cluster._call("GET", f"/v1/entities/{self._name}?{urlencode(choices)}", None, {}, _document("entities"))
