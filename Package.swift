@@ -46,10 +46,7 @@ let package = Package(
     ],
     targets: [
         // The pure core: values, no I/O, no clock, no threads, no Foundation.
-        .target(
-            name: "HoldfastPrimitives", path: "Sources/Core/Primitives",
-            // Release builds cannot break the protocol's rules (`BrokenRules`), except in the simulator.
-            swiftSettings: Context.environment["HOLDFAST_MUTATIONS"] == nil ? [] : [.define("MUTATIONS")]),
+        .module("Core/Primitives"),
         .module("Core/JSON"),
         .module("Core/Entities", ["HoldfastPrimitives", "HoldfastJSON"]),
         .module("Core/Raft", ["HoldfastPrimitives", .dequeModule]),

@@ -1,8 +1,8 @@
-/// Runs at most two tests at a time: a cluster test mostly waits, so that a single one would not use the machine.
+/// Runs at most three tests at a time: a cluster test mostly waits, so that a single one would not use the machine.
 ///
 /// First come, first served.
 actor TestSlots {
-    static let shared = TestSlots(2)
+    static let shared = TestSlots(3)
 
     private let count: Int
     private var taken = 0

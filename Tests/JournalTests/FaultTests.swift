@@ -218,7 +218,8 @@ import Testing
         let folder = Folder()
         let isBirth = work.testDescription == "birth"
         // All other works begin by opening the same journal, so a short run fails those calls for one of them.
-        let skipsOpening = !isLongRun && !isBirth && work.testDescription != "append"
+        // It also leaves lasting failures to that one, as the journal stops at the first.
+        let isAbridged = !isLongRun && !isBirth && work.testDescription != "append"
         var (prepared, log, history) = try prepare(folder)
         if isBirth { prepared = FaultyDisk() }
         let steps = work.steps(&log, history)
@@ -229,13 +230,13 @@ import Testing
         var opening = (calls: 1, changes: 1)
         disk.copy(prepared)
         try run(steps, folder, disk) { _ in
-            if snapshots.isEmpty, skipsOpening { opening = (disk.callCount, disk.changes.count) }
+            if snapshots.isEmpty, isAbridged { opening = (disk.callCount, disk.changes.count) }
             let elsewhere = Folder()
             snapshots.append(try JournalSnapshot(elsewhere, FaultyDisk(copying: disk, from: folder, to: elsewhere)))
         }
         let calls = disk.callCount
 
-        for (failure, isLasting, counted) in Self.failures {
+        for (failure, isLasting, counted) in Self.failures where !(isLasting && isAbridged) {
             let first = counted == .changes ? opening.changes : opening.calls
             var number = first
             while true {

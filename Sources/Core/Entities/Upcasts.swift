@@ -102,7 +102,7 @@ package struct EventUpcaster: Sendable {
         (self.upcasts, self.version) = (upcasts, version)
     }
 
-    /// See `Upcasts.today`.
+    /// See `Upcasts.upcast`.
     package func read(_ event: [UInt8], of version: UInt32) throws(JSONError) -> [[UInt8]] {
         try upcasts.upcast(event, of: version, for: self.version)
     }

@@ -131,7 +131,9 @@ extension KindReview {
         if differing > 0 {
             report("\(counted(differing, "state")) will change, as version \(version) is new: \(difference ?? "")")
         }
-        if rebuilt > 0 { report("\(rebuilt) of \(counted(entities, "state")) will be rebuilt from events at first use") }
+        if rebuilt > 0 {
+            report("\(rebuilt) of \(counted(entities, "state")) will be rebuilt from events at first use")
+        }
         if lines.isEmpty {
             let states = counted(entities, "stored state stays as it is", "stored states stay as they are")
             report("every event can be read" + (entities == 0 ? "" : ", and \(states)"))

@@ -233,10 +233,10 @@ extension Simulation {
     /// Checks those that store work as this format floor does, as replicas learn of a new floor at different entries.
     private func checkReplay(_ group: GroupID, floor: UInt32) {
         let log = watch.log(group)
-        let written = hosts.filter { !$0.isDamaged && !$0.isLost }.compactMap { host in
-            host.disk.groups[group].map { (host, $0) }
-        }.filter { $0.1.base.index > .zero && $0.1.base.index.rawValue <= log.count }
-            .sorted { $0.1.base.index < $1.1.base.index }
+        let written = hosts.compactMap { host -> (host: SimulatedHost, disk: SimulatedDisk.Group)? in
+            guard !host.isDamaged, !host.isLost, let disk = host.disk.groups[group] else { return nil }
+            return disk.base.index > .zero && disk.base.index.rawValue <= log.count ? (host, disk) : nil
+        }.sorted { $0.disk.base.index < $1.disk.base.index }
         guard !written.isEmpty else { return }
         let runtime = runtime(of: group)
         do throws(MalformedBytes) {
