@@ -85,6 +85,11 @@ def _stats(folder):
             yield name, fields.split()
 
 
+def machine_ticks():
+    """The machine's processor time: user, nice, system, idle, iowait, irq, softirq and steal."""
+    return list(map(int, pathlib.Path("/proc/stat").read_text().split()[1:9]))
+
+
 def usage(processes, folder):
     """Totals so far: processor seconds by (threads, mode), the machine's ticks, and flushes of the folder's disk."""
     used = collections.Counter()
@@ -106,7 +111,7 @@ def usage(processes, folder):
             name = "loop" if name == loop else name
             add(next((group for start, group in THREADS.items() if name.startswith(start)), None), *fields[11:13])
     used["load", "user"], used["load", "kernel"] = resource.getrusage(resource.RUSAGE_CHILDREN)[:2]
-    ticks = list(map(int, pathlib.Path("/proc/stat").read_text().split()[1:9]))
+    ticks = machine_ticks()
     used["ticks"], used["idle"] = sum(ticks), ticks[3] + ticks[4]
     device = os.stat(folder).st_dev
     # Only whole disks count flushes.

@@ -10,7 +10,7 @@ import sys
 import time
 from statistics import median
 
-from processes import THREADS, output_of, usage
+from processes import THREADS, machine_ticks, output_of, usage
 
 FIGURES = "| work | measured | range of the rounds | goal |\n| --- | --- | --- | --- |\n"
 GROUPS = ["servers", *THREADS.values(), "load"]
@@ -39,7 +39,7 @@ class Run:
         self.name, self.options, self.programs, self.folder = name, options, programs, folder
         self.seconds = options.seconds
         self.rounds = range(options.rounds)
-        self.began = time.monotonic()
+        self.began, self.ticks = time.monotonic(), machine_ticks()
         self.samples = collections.defaultdict(list)
         self.rows = []
 
@@ -94,13 +94,15 @@ class Run:
 
     def text(self):
         model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
+        ticks = [now - then for now, then in zip(machine_ticks(), self.ticks)]
         text = (
             f"`tools/measure {self.name} --rounds {len(self.rounds)} --seconds {self.seconds}` took "
             f"{time.monotonic() - self.began:.0f} s on {datetime.date.today()}, at commit "
             f"{output_of('git', '-C', pathlib.Path(__file__).parent, 'rev-parse', '--short', 'HEAD').strip()}.\n"
             f"{os.cpu_count()} × {model[1] if model else platform.machine()}, "
             f"{os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') / 2**30:.0f} GiB, Linux {platform.release()}, "
-            f"{output_of('findmnt', '-no', 'FSTYPE', '-T', self.folder).strip()}.\n\n{FIGURES}{''.join(self.rows)}")
+            f"{output_of('findmnt', '-no', 'FSTYPE', '-T', self.folder).strip()}; "
+            f"steal time {ticks[-1] / max(1, sum(ticks)):.0%}.\n\n{FIGURES}{''.join(self.rows)}")
         if profiles := [self.profile(name) for name, samples in self.samples.items() if samples]:
             text += f"\n{LEGEND}\n{row(*PROFILE)}{row(*['---'] * len(PROFILE))}{''.join(profiles)}"
         return text
