@@ -109,12 +109,6 @@ extension EndToEnd {
             try await Stage.run(isAlone: true) { stage in
                 let nodes = try await stage.startThree()
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
-                // A settled cluster has all its replicas, but its owners may still move.
-                let end = ContinuousClock.now + .seconds(30)
-                while try await cluster.status().members.map(\.owned).sorted() != [3, 3, 4] {
-                    try #require(ContinuousClock.now < end, "the owners are not spread")
-                    try await Task.sleep(for: .milliseconds(50))
-                }
                 // Counters in shards that the first two nodes lead.
                 let paused = nodes[2]
                 var counters: [String] = []
@@ -155,9 +149,16 @@ extension EndToEnd {
 }
 
 extension Stage {
-    /// The address of the node that owns a counter.
+    /// The address of the node that owns a counter, once the ten shards are spread over three nodes. In a settled
+    /// cluster the owners may still move, and a shard has none while it does.
     func owner(of id: String, in cluster: Cluster) async throws -> String? {
-        let map = try await cluster.clusterMap()
+        let end = ContinuousClock.now + .seconds(30)
+        var map = try await cluster.clusterMap()
+        while (1...3).map({ node in map.owners.count { $0 == UInt32(node) } }).sorted() != [3, 3, 4] {
+            try #require(ContinuousClock.now < end, "the owners are not spread: \(map.owners)")
+            try await Task.sleep(for: .milliseconds(50))
+            map = try await cluster.clusterMap()
+        }
         guard let kind = map.kinds.first(where: { $0.name == "counter" }) else { return nil }
         let owner = map.owners[Int(kind.group(of: Array(id.utf8)).rawValue) - 1]
         return map.members.first { $0.id.rawValue == owner }?.address.description

@@ -100,11 +100,21 @@ import Testing
     }
 
     @Test func `a client that has said all is answered all`() async throws {
+        // The answers wait for the end of the input, or the gateway could not know which is the last.
+        let (sending, sent) = AsyncStream<Void>.makeStream()
+        let backend = ScriptedBackend { [answer = backend.answer] request in
+            for await _ in sending {}
+            // Its loop sees that end only when it runs out of tasks and polls its sockets.
+            try? await Task.sleep(for: .milliseconds(50))
+            return await answer(request)
+        }
         try await GatewayStage.run(backend) { address in
             try await HTTPConnection.with(address) { reader, writer in
                 let command = Self.head + "Content-Length: 2\r\n\r\n{}"
-                try await writer.send(command + command + "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n")
-                writer.outbound.finish()
+                let requests = command + command + "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"
+                try await writer.channel.writeAndFlush(ByteBuffer(string: requests))
+                try await writer.channel.close(mode: .output)
+                sent.finish()
                 try await reader.readToEnd()
                 let text = String(decoding: reader.received, as: UTF8.self)
                 #expect(text.ranges(of: "at last").count == 2 && text.contains("alive"), "\(text)")
