@@ -37,7 +37,7 @@ extension ClusterModel {
     var report: ClusterReport {
         ClusterReport(
             nodes: directory.members.filter { alive[$0.id] != nil }.map {
-                NodeReport(
+                NodeHealth(
                     node: $0.id, silence: .seconds(Int64(isAlive($0.id) ? 0 : (silence[$0.id] ?? 0) + 2)),
                     reachableFor: .seconds(Int64(reachableFor[$0.id] ?? 0)))
             },

@@ -257,7 +257,7 @@ struct MoveTests {
         }
         func placed(runners: Set<NodeID>) -> [NodeID]? {
             let reports = nodes(1, 2, 3).map {
-                NodeReport(
+                NodeHealth(
                     node: $0, silence: .zero, reachableFor: .seconds(99), kinds: runners.contains($0) ? ["cart"] : [])
             }
             let groups = [GroupID.directory, GroupID(1)].map {
@@ -283,7 +283,7 @@ struct MoveTests {
         try state.perform(.registerKind(name: "cart", shards: 1, replication: nil))
         func placed(runners: Set<NodeID>, silent: Set<NodeID> = [NodeID(4)]) -> [NodeID]? {
             let reports = nodes(1, 2, 3, 4).map {
-                NodeReport(
+                NodeHealth(
                     node: $0, silence: silent.contains($0) ? .seconds(99) : .zero, reachableFor: .seconds(99),
                     kinds: runners.contains($0) ? ["cart"] : [])
             }

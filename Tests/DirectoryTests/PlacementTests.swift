@@ -35,7 +35,7 @@ struct PlacedCluster {
     /// - Returns: whether the plan changed anything.
     mutating func step(rates: [[GroupID: Double]] = []) throws -> Bool {
         let heard = directory.members.map {
-            NodeReport(node: $0.id, silence: silences[$0.id] ?? .zero, reachableFor: .seconds(9))
+            NodeHealth(node: $0.id, silence: silences[$0.id] ?? .zero, reachableFor: .seconds(9))
         }
         var group = ModelGroup(.directory, directory.directoryVoters)
         group.leader = group.voters.first { silences[$0] == nil }

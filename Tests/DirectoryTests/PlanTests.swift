@@ -123,7 +123,7 @@ struct PlanTests {
         let model = try model(nodes: 3, shards: 3)
         func steps(_ silent: [NodeID], directory: Bool = true) -> [Step] {
             let reports = nodes(1, 2, 3).map {
-                NodeReport(
+                NodeHealth(
                     node: $0, silence: silent.contains($0) ? .seconds(3_600) : .zero,
                     reachableFor: silent.contains($0) ? .zero : .seconds(99))
             }
@@ -161,7 +161,7 @@ struct PlanTests {
             group: GroupID(77), leader: NodeID(9), term: Term(1), configurationIndex: .zero, isSettled: true,
             voters: nodes(9), learners: [], caughtUp: nodes(9))
         report = ClusterReport(
-            nodes: report.nodes + [NodeReport(node: NodeID(9), silence: .zero, reachableFor: .zero)],
+            nodes: report.nodes + [NodeHealth(node: NodeID(9), silence: .zero, reachableFor: .zero)],
             groups: report.groups + [stranger],
             pending: [
                 GroupOrder(

@@ -109,22 +109,22 @@ extension EndToEnd {
                 let counters = try await cluster.entities(Counter.self)
                 let receipt = try await counters["a"].send(Counter.Increment(by: 1))
                 let group = GroupID(UInt32(receipt.shard.number) + 1)
-                let point = try await cluster.hold(
-                    group, on: NodeID(1), cut: 7, milliseconds: 2_000, timeout: .seconds(5))
+                let point = try await cluster.fence(
+                    group, on: NodeID(1), backup: 7, milliseconds: 2_000, timeout: .seconds(5))
                 #expect(point.index >= receipt.index)
                 let waiting = Task { try await counters["a"].send(Counter.Increment(by: 1)) }
                 for _ in 0..<50 { #expect(try await counters["a"].ask(Counter.Balance()) == 1) }
-                #expect(try await cluster.standing(of: group, on: NodeID(1)).committed <= point.index)
+                #expect(try await cluster.replicaStatus(of: group, on: NodeID(1)).committed <= point.index)
                 await #expect(throws: Failure.self) {
-                    try await cluster.hold(group, on: NodeID(1), cut: 8, milliseconds: 100, timeout: .seconds(5))
+                    try await cluster.fence(group, on: NodeID(1), backup: 8, milliseconds: 100, timeout: .seconds(5))
                 }
-                #expect(try await cluster.release(group, on: NodeID(1), cut: 7, timeout: .seconds(5)) == point)
+                #expect(try await cluster.liftFence(group, on: NodeID(1), backup: 7, timeout: .seconds(5)) == point)
                 #expect(try await waiting.value.index > point.index)
 
-                _ = try await cluster.hold(group, on: NodeID(1), cut: 9, milliseconds: 1, timeout: .seconds(5))
+                _ = try await cluster.fence(group, on: NodeID(1), backup: 9, milliseconds: 1, timeout: .seconds(5))
                 #expect(try await counters["a"].send(Counter.Increment(by: 1)).reply == 3)
                 await #expect(throws: Failure.self) {
-                    try await cluster.release(group, on: NodeID(1), cut: 9, timeout: .seconds(5))
+                    try await cluster.liftFence(group, on: NodeID(1), backup: 9, timeout: .seconds(5))
                 }
                 await cluster.close()
             }

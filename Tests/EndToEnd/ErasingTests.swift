@@ -148,7 +148,7 @@ extension EndToEnd {
                     (["check"], 64), (["kinds"], 0),
                     (["kinds", "activate", "counter", "1"], 0), (["kinds", "activate", "counter", "2"], 65),
                     (["kinds", "activate", "nothing", "1"], 66),
-                    (["kinds", "activate", "counter", "new"], 64), (["entity", "remake", "counter", "a"], 66),
+                    (["kinds", "activate", "counter", "new"], 64), (["entity", "rebuild", "counter", "a"], 66),
                     (["entity", "remake", "nothing"], 66),
                     (["check", "--from", "nowhere"], 66), (["check", "--connect", node.address], 0),
                 ] as [([String], Int32)] {

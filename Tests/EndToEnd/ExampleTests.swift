@@ -236,7 +236,7 @@ extension EndToEnd {
                 _ = try await run("entity", "send", "order", "new", "place", Self.order(expiresAfter: 1), at: node)
                 try await wait(for: #""status":"expired""#, in: ["entity", "get", "order", "new"], at: node)
                 #expect(try await run("entity", "get", "order", "old", at: node).output.contains(#""status":"placed""#))
-                #expect(try await run("cluster", "status", at: node).output.contains("1 held since the restore"))
+                #expect(try await run("cluster", "status", at: node).output.contains("1 suspended since the restore"))
                 #expect(try await run("timers", "release", at: node).line == "timers released: 1")
                 try await wait(for: #""status":"expired""#, in: ["entity", "get", "order", "old"], at: node)
                 #expect(try await !run("cluster", "status", at: node).output.contains("held"))

@@ -10,7 +10,7 @@ import Testing
     private let file = UniqueID.random()
     private let cluster = UniqueID.random()
 
-    private func engine(peers: [KnownPeer] = []) -> Engine {
+    private func engine(peers: [PeerIncarnation] = []) -> Engine {
         let engine = Engine(
             recovery: Recovery(
                 identity: FileIdentity(
@@ -24,7 +24,7 @@ import Testing
     }
 
     /// What the engine has written about other nodes in this turn.
-    private func written(_ engine: Engine) -> [KnownPeer] {
+    private func written(_ engine: Engine) -> [PeerIncarnation] {
         var outputs = EngineOutputs()
         engine.flush(into: &outputs)
         if outputs.batch != nil { engine.persisted() }
@@ -40,16 +40,16 @@ import Testing
         let (first, second) = (UniqueID.random(), UniqueID.random())
         engine.meet(peer, at: "b:1", starts: starts(first))
         engine.meet(peer, at: "b:1", starts: starts(first))
-        #expect(written(engine) == [KnownPeer(node: peer, address: "b:1", start: 1, process: first)])
+        #expect(written(engine) == [PeerIncarnation(node: peer, address: "b:1", start: 1, process: first)])
         engine.meet(peer, at: "b:2", starts: starts(first, second))
         // Messages from an older process no longer count.
         engine.meet(peer, at: "b:1", starts: starts(first))
-        #expect(written(engine) == [KnownPeer(node: peer, address: "b:2", start: 2, process: second)])
+        #expect(written(engine) == [PeerIncarnation(node: peer, address: "b:2", start: 2, process: second)])
     }
 
     @Test func `an old copy is doubted, however often it was started, by a node that has been restarted since`() {
         let (first, second, third) = (UniqueID.random(), UniqueID.random(), UniqueID.random())
-        let engine = engine(peers: [KnownPeer(node: peer, address: "b:1", start: 2, process: second)])
+        let engine = engine(peers: [PeerIncarnation(node: peer, address: "b:1", start: 2, process: second)])
         func doubt(_ starts: StartHistory) -> PeerRefusal? { engine.refusal(of: peer, file: file, starts: starts) }
         #expect(doubt(starts(first, second)) == nil)
         #expect(doubt(starts(first, second, third)) == nil)

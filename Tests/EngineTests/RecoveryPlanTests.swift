@@ -59,7 +59,7 @@ import Testing
 
     @Test func `a node that only another node hears is not lost`() throws {
         var surveys = try [survey(1), survey(2)]
-        surveys[1].peers = [Survey.Peer(node: nodes[3], address: "a:1", isInReach: true)]
+        surveys[1].peers = [Survey.Reachability(node: nodes[3], address: "a:1", isInReach: true)]
         #expect(throws: RecoveryRefusal.running(nodes[3], reachedBy: nodes[1])) {
             try RecoveryPlan(surveys, lost: lost)
         }

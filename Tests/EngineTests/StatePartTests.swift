@@ -197,3 +197,41 @@ struct StateMigrationTests {
         #expect(first == [] && !isAccepted && second == [])
     }
 }
+
+struct TrimmingTests {
+    private var retention = Retention()
+
+    /// The first entry to keep of 1,000, of which 100 are retained, and 300 more for consumers.
+    private mutating func trim(
+        checkpoints: [UInt64] = [1_000, 1_000, 1_000], _ consumed: Retention.Consumed = .noConsumers
+    ) -> UInt64? {
+        var settings = EngineSettings()
+        (settings.retainedEntries, settings.unreadEntriesMax) = (100, 300)
+        let log = Retention.Log(
+            first: LogIndex(1), applied: LogIndex(1_000), checkpoint: LogIndex(checkpoints[0]),
+            votersCheckpoints: checkpoints.map { LogIndex($0) }, consumed: consumed)
+        return retention.trim(log, settings)?.rawValue
+    }
+
+    @Test mutating func `entries go only behind a checkpoint that this node and a majority have`() {
+        let kept = [[1_000, 0, 0], [1_000, 200, 0], [300, 1_000, 1_000], [1_000, 1_000, 0]].map {
+            trim(checkpoints: $0)
+        }
+        #expect(kept == [nil, 201, 301, 901])
+    }
+
+    @Test mutating func `the same entries are trimmed once`() {
+        let kept = [trim(), trim()]
+        #expect(kept == [901, nil])
+    }
+
+    @Test mutating func `unread entries stay, up to their bound`() {
+        var (kept, isLeaving): ([UInt64?], [Bool]) = ([], [])
+        for consumed: Retention.Consumed in [.unknown, .through(LogIndex(5)), .unknown, .through(LogIndex(700))] {
+            kept.append(trim(consumed))
+            isLeaving.append(retention.isLeavingConsumers)
+        }
+        #expect(kept == [601, nil, nil, 701])
+        #expect(isLeaving == [false, true, true, false])
+    }
+}

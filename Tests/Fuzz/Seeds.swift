@@ -160,7 +160,7 @@ extension FuzzTarget {
 
     private static let expired = {
         var failure = RequestFailure(.invalid, .sessionExpired, "go on")
-        failure.place = 7
+        failure.sessionEpoch = 7
         return failure
     }()
     private static let responses: [Response] = [

@@ -23,7 +23,7 @@ import Testing
             }
             for (path, body) in [
                 ("entities/counter/alice/increment", #"{"by":1}"#),
-                ("entity/remake", #"{"kind":"counter","id":"alice"}"#),
+                ("entity/rebuild", #"{"kind":"counter","id":"alice"}"#),
                 ("cluster/move", #"{"shard":"counter/0","node":1}"#), ("cluster/finalize", ""),
                 ("outbox/retry", #"{"all":true}"#), ("timers/release", ""),
             ] {
@@ -34,7 +34,7 @@ import Testing
             #expect(try await ask("GET", "cluster/log", as: reader).status == 403)
             let log = try await ask("GET", "cluster/log", as: ops).json
             let acts = try #require(log["acts"]?.array)
-            #expect(acts.map { $0["action"] } == ["remake", "move", "finalize", "retry", "release", "erase"])
+            #expect(acts.map { $0["action"] } == ["rebuild", "move", "finalize", "retry", "release", "erase"])
             #expect(acts.allSatisfy { $0["caller"] == "ops" && $0["source"] == "http" })
             #expect(!String(decoding: log.serialized(), as: UTF8.self).contains("alice"))
         }

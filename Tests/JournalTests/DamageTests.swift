@@ -49,7 +49,7 @@ import Testing
             batch {
                 $0.createGroup(descriptor(2))
                 $0.hardState(GroupID(2), term: Term(1), vote: nil)
-                $0.meet(KnownPeer(node: NodeID(3), address: "h:1", start: 1, process: .random()))
+                $0.meet(PeerIncarnation(node: NodeID(3), address: "h:1", start: 1, process: .random()))
             })
         var (log, other) = (LogMaker(), LogMaker())
         var first: [Entry] = []

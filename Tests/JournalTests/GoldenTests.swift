@@ -76,7 +76,7 @@ import Testing
         try file.close()
     }
 
-    private static let peer = KnownPeer(
+    private static let peer = PeerIncarnation(
         node: NodeID(1), address: "host:7400", start: 4, process: UniqueID(high: 4, low: 4))
 
     private static let entries: [Entry] = {

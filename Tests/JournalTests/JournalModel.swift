@@ -28,7 +28,7 @@ struct JournalModel {
 
     private(set) var groups: [GroupID: Group] = [:]
     private(set) var tombstones: [GroupID: Group] = [:]
-    private(set) var peers: [NodeID: KnownPeer] = [:]
+    private(set) var peers: [NodeID: PeerIncarnation] = [:]
     /// How often each operation occurred.
     private(set) var counts: [String: Int] = [
         "append": 0, "truncate": 0, "commit": 0, "checkpoint": 0, "install": 0, "trim": 0, "retire": 0, "create": 0,
@@ -47,7 +47,7 @@ struct JournalModel {
             counts["meet"]! += 1
             let node = NodeID(UInt32.random(in: 1...3, using: &generator))
             let start = (peers[node]?.start ?? 0) + 1
-            peers[node] = KnownPeer(
+            peers[node] = PeerIncarnation(
                 node: node, address: "host:\(start)", start: start, process: UniqueID(using: &generator))
             batch.meet(peers[node]!)
         }

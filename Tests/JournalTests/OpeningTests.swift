@@ -66,7 +66,7 @@ import Testing
         let folder = Folder()
         let (file, _) = try JournalFile.opened(folder)
         let peers = [1, 2, 1].enumerated().map { position, node in
-            KnownPeer(
+            PeerIncarnation(
                 node: NodeID(UInt32(node)), address: "host:\(position)", start: UInt64(position + 1), process: .random()
             )
         }

@@ -57,7 +57,7 @@ struct ClusterVerificationTests {
         #expect(report.problems.isEmpty && report.unchecked.isEmpty && !report.sound, "\(report)")
         #expect(report.differing == ["basket/a", "basket/b"])
         let failure = #expect(throws: OperationFailure.self) { try report.check() }
-        #expect(failure.map { "\($0)".contains("entity remake") } ?? false, "\(String(describing: failure))")
+        #expect(failure.map { "\($0)".contains("entity rebuild") } ?? false, "\(String(describing: failure))")
 
         await three.stop()
         three = try await start("three", Basket<Sound>.self, seeds: [one.address])

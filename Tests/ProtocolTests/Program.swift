@@ -117,7 +117,7 @@ extension Response {
 
     static func expired(epoch: Int64?) -> Response {
         var failure = RequestFailure(.invalid, .sessionExpired, "the session is forgotten")
-        failure.place = epoch
+        failure.sessionEpoch = epoch
         return .failed(failure)
     }
 }

@@ -253,11 +253,11 @@ import Testing
             machine.takeWork(at: .zero, wall: WallTime(milliseconds: seconds * 1_000), except: holds).map(\.entity)
         }
         #expect(due(50, holds) == [] && due(60, holds) == [])
-        #expect(machine.heldTimers?.oldest == 11_000)
+        #expect(machine.suspendedTimers?.oldest == 11_000)
         // The next owner does not know this, and waits as well.
         machine.lostLeadership()
         machine.beginWork(lineage: 7)
-        #expect(due(60, holds) == [] && machine.heldTimers?.count == 1)
+        #expect(due(60, holds) == [] && machine.suspendedTimers?.count == 1)
         machine.perform(
             [
                 .timer(
@@ -266,7 +266,7 @@ import Testing
                         payload: JSONText(checked: Array("{}".utf8))))
             ], of: Array("b".utf8), at: WallTime(milliseconds: 30_000))
         #expect(due(60, holds) == ["b"])
-        #expect(due(60, SuspendedWork()) == ["a"] && machine.heldTimers == nil)
+        #expect(due(60, SuspendedWork()) == ["a"] && machine.suspendedTimers == nil)
         #expect(due(60, SuspendedWork()) == [])
     }
 

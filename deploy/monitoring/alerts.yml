@@ -113,7 +113,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'entities are in quarantine'
-          runbook: '`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas differ, run `holdfast entity remake`.'
+          runbook: '`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas differ, run `holdfast entity rebuild`.'
       - alert: HoldfastWorkFailing
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="work-failing"})'
         for: 2m

@@ -231,7 +231,7 @@ extension DirectoryState {
         // During a rolling update only some nodes run the new kind: the others get replicas once they do.
         let isRun = membersUp.contains { runs($0.id) }
         let nodes = members.map { member in
-            let report = NodeReport(
+            let report = NodeHealth(
                 node: member.id, silence: member.status == .up ? .zero : settings.replaceAfter,
                 reachableFor: settings.steadyAfter, kinds: isRun && !runs(member.id) ? Set(kinds.map(\.name)) : nil)
             return NodeView(member, report, settings)

@@ -9,7 +9,7 @@ public struct WriteBatch: Sendable {
     /// The large cases are indirect, as every append would otherwise take their size.
     public enum Operation: Sendable {
         indirect case adoptCluster(UniqueID, NodeID, name: String)
-        indirect case meet(KnownPeer)
+        indirect case meet(PeerIncarnation)
         indirect case createGroup(GroupDescriptor)
         case retireGroup(GroupID)
         case hardState(GroupID, Term, NodeID?)
@@ -43,7 +43,7 @@ public struct WriteBatch: Sendable {
     }
 
     /// Stores which process another node is, so that an older copy of its folder is still recognized after a restart.
-    public mutating func meet(_ peer: KnownPeer) { operations.append(.meet(peer)) }
+    public mutating func meet(_ peer: PeerIncarnation) { operations.append(.meet(peer)) }
 
     /// Gives the node a replica of a group, with an empty log. A group that was retired here keeps its term and vote.
     /// Traps if the group exists.
@@ -140,14 +140,15 @@ public struct FileIdentity: Hashable, Sendable {
 public struct Recovery: Sendable {
     public var identity: FileIdentity
     /// What other nodes last reported about themselves, sorted.
-    public var peers: [KnownPeer]
+    public var peers: [PeerIncarnation]
     /// Sorted by group.
     public var groups: [RecoveredGroup]
     /// Groups that were retired here, sorted; only their terms and votes are left.
     public var tombstones: [Tombstone]
 
     public init(
-        identity: FileIdentity, peers: [KnownPeer] = [], groups: [RecoveredGroup] = [], tombstones: [Tombstone] = []
+        identity: FileIdentity, peers: [PeerIncarnation] = [], groups: [RecoveredGroup] = [],
+        tombstones: [Tombstone] = []
     ) {
         self.identity = identity
         self.peers = peers
@@ -157,7 +158,7 @@ public struct Recovery: Sendable {
 }
 
 /// What another node's newest known process reported in its handshake.
-public struct KnownPeer: Hashable, Sendable {
+public struct PeerIncarnation: Hashable, Sendable {
     public var node: NodeID
     /// Where it listens, as `host:port`.
     public var address: String

@@ -141,7 +141,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("shard-count-out-of-range", 400, [64], "A kind cannot have so many shards."),
         ErrorCode("shards-missing", nil, [65], "The backup lacks shards."),
         ErrorCode("stale-journal", 409, [65, 74], "The folder is an old copy, or runs twice: run `node repair`."),
-        ErrorCode("states-differ", nil, [1], "Replicas hold different states: run `entity remake`."),
+        ErrorCode("states-differ", nil, [1], "Replicas hold different states: run `entity rebuild`."),
         ErrorCode("status-conflict", 409, [65], "The node's status does not allow this."),
         ErrorCode("timed-out", 503, [69], "No answer came in time."),
         ErrorCode("too-early", nil, [65], "The journal was trimmed after the moment asked for."),

@@ -175,7 +175,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "entities are in quarantine",
                 "`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas "
-                    + "differ, run `holdfast entity remake`."
+                    + "differ, run `holdfast entity rebuild`."
             )
         case .workFailing:
             (

@@ -17,11 +17,11 @@ public struct ReplicaInquiry: Hashable, Sendable {
         case digest(from: LogIndex, through: LogIndex)
         /// The newest durable checkpoint from a byte offset on, as a `CheckpointPart`.
         case checkpoint(offset: UInt64)
-        /// The owner holds commands until it is released or the time is over. Once everything before is committed, it
-        /// answers with a `FencePoint`.
+        /// Fences the shard for a backup: its owner pauses commands until `release`, or until the time is over. Once
+        /// everything before is committed, it answers with a `FencePoint`.
         case hold(cut: UInt64, milliseconds: UInt32)
-        /// Ends a hold. Answered with the same `FencePoint` if the hold was in force all the time and no other node has
-        /// led since.
+        /// Lifts a fence. Answered with the same `FencePoint` if the fence was in force all the time and no other node
+        /// has led since.
         case release(cut: UInt64)
         /// Rebuilds the states of these entities from their events, and then answers with a `RebuildReport`.
         case remake([[UInt8]])
@@ -36,7 +36,7 @@ public struct ReplicaInquiry: Hashable, Sendable {
         self.question = question
     }
 
-    /// The longest hold: far less than a caller waits.
+    /// The longest fence: far less than a caller waits.
     public static let holdMillisecondsMax: UInt32 = 2_000
     /// Payload bytes of one answer; one larger entry is still sent.
     public static let pageBytes = 512 << 10
@@ -48,7 +48,7 @@ public struct ReplicaInquiry: Hashable, Sendable {
 public struct ReplicaStatus: Codable, Hashable, Sendable {
     public var term: Term
     public var isLeader: Bool
-    /// The oldest entry held.
+    /// The oldest entry that it stores.
     public var first: LogIndex
     /// Committed and durable here.
     public var committed: LogIndex
@@ -89,7 +89,7 @@ public struct RebuildReport: Codable, Hashable, Sendable {
     public init(remade: Int, kept: [String]) { (self.remade, self.kept) = (remade, kept) }
 }
 
-/// A shard's last entry when its owner began to hold commands.
+/// A shard's last entry when its owner paused commands for a backup.
 public struct FencePoint: Codable, Hashable, Sendable {
     public var index: LogIndex
     public var term: Term

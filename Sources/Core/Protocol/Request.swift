@@ -167,7 +167,13 @@ public struct RequestFailure: Error, Hashable, Sendable {
     public var outcome: Outcome
     public var failure: Failure
     /// With `.sessionExpired`: the epoch for the client's next session.
-    public var place: Int64?
+    public var sessionEpoch: Int64?
+
+    @available(*, deprecated, renamed: "sessionEpoch")
+    public var place: Int64? {
+        get { sessionEpoch }
+        set { sessionEpoch = newValue }
+    }
 
     public init(_ outcome: Outcome, _ failure: Failure) {
         self.outcome = outcome

@@ -96,12 +96,12 @@ extension ByteWriter {
             writeLong(refusal.json)
             writeLong(Array(refusal.message.utf8))
         case .failed(let failure):
-            write(UInt8(failure.place == nil ? 4 : 6))
+            write(UInt8(failure.sessionEpoch == nil ? 4 : 6))
             write(failure.outcome.rawValue)
             writeShort(failure.failure.code.rawValue)
             writeLong(Array(failure.failure.message.utf8))
             write(failure.failure.retryAfterMilliseconds ?? -1)
-            if let place = failure.place { write(place) }
+            if let epoch = failure.sessionEpoch { write(epoch) }
         case .document(let body):
             write(UInt8(5))
             writeLong(body)
@@ -233,7 +233,7 @@ extension ByteReader {
             let retryAfter: Int64 = try read()
             var failure = RequestFailure(
                 outcome, code, message, retryAfterMilliseconds: retryAfter < 0 ? nil : retryAfter)
-            if tag == 6 { failure.place = try read() }
+            if tag == 6 { failure.sessionEpoch = try read() }
             return .failed(failure)
         case 5: return .document(try readLong(limit: Self.fieldBytesMax))
         case let other: throw MalformedBytes("response \(other) is not known")

@@ -10,9 +10,9 @@ package import HoldfastShards
 /// Requests about one node's replica of a group, for backups and checks.
 extension ClusterAccess {
     /// How far the node's log of the group goes.
-    public func standing(of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)) async throws(Failure)
-        -> ReplicaStatus
-    {
+    public func replicaStatus(
+        of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)
+    ) async throws(Failure) -> ReplicaStatus {
         try await ask(group, node, .standing, timeout).decoded()
     }
 
@@ -58,18 +58,42 @@ extension ClusterAccess {
 
     /// The shard's owner pauses commands briefly, so that a backup has all shards as of one moment.
     /// - Returns: the shard's last entry, once everything answered before is committed.
+    public func fence(
+        _ group: GroupID, on node: NodeID, backup: UInt64, milliseconds: UInt32, timeout: Duration
+    ) async throws(Failure) -> FencePoint {
+        try await ask(group, node, .hold(cut: backup, milliseconds: milliseconds), timeout).decoded()
+    }
+
+    /// Ends the pause that `fence` began.
+    /// - Throws: `cut-broken` if the pause was interrupted.
+    public func liftFence(_ group: GroupID, on node: NodeID, backup: UInt64, timeout: Duration) async throws(Failure)
+        -> FencePoint
+    {
+        try await ask(group, node, .release(cut: backup), timeout).decoded()
+    }
+
+    /// The former name of `replicaStatus`.
+    @available(*, deprecated, renamed: "replicaStatus(of:on:timeout:)")
+    public func standing(of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)) async throws(Failure)
+        -> ReplicaStatus
+    {
+        try await replicaStatus(of: group, on: node, timeout: timeout)
+    }
+
+    /// The former name of `fence`.
+    @available(*, deprecated, renamed: "fence(_:on:backup:milliseconds:timeout:)")
     public func hold(
         _ group: GroupID, on node: NodeID, cut: UInt64, milliseconds: UInt32, timeout: Duration
     ) async throws(Failure) -> FencePoint {
-        try await ask(group, node, .hold(cut: cut, milliseconds: milliseconds), timeout).decoded()
+        try await fence(group, on: node, backup: cut, milliseconds: milliseconds, timeout: timeout)
     }
 
-    /// Ends the pause that `hold` began.
-    /// - Throws: `cut-broken` if the pause was interrupted.
+    /// The former name of `liftFence`.
+    @available(*, deprecated, renamed: "liftFence(_:on:backup:timeout:)")
     public func release(_ group: GroupID, on node: NodeID, cut: UInt64, timeout: Duration) async throws(Failure)
         -> FencePoint
     {
-        try await ask(group, node, .release(cut: cut), timeout).decoded()
+        try await liftFence(group, on: node, backup: cut, timeout: timeout)
     }
 
     private func ask(

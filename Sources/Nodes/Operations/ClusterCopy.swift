@@ -78,17 +78,17 @@ package struct ConsistentCut {
         let begun = clock.now
         do {
             shards = try await each(shards, pause) { (shard) throws(Failure) in
-                try await cluster.hold(
-                    shard.group, on: shard.owner, cut: token, milliseconds: pauseMilliseconds, timeout: timeLimit)
+                try await cluster.fence(
+                    shard.group, on: shard.owner, backup: token, milliseconds: pauseMilliseconds, timeout: timeLimit)
             }
             // Shards created meanwhile are not paused.
-            let directory = try await cluster.standing(of: .directory, on: status.coordinator, timeout: timeLimit)
+            let directory = try await cluster.replicaStatus(of: .directory, on: status.coordinator, timeout: timeLimit)
             let later = try await cluster.status(timeout: timeLimit)
             guard later.shards.map(\.group) == status.shards.map(\.group) else {
                 throw Failure(.unavailable, "an entity kind was registered meanwhile")
             }
             let released = try await each(shards) { (shard) throws(Failure) in
-                try await cluster.release(shard.group, on: shard.owner, cut: token, timeout: timeLimit)
+                try await cluster.liftFence(shard.group, on: shard.owner, backup: token, timeout: timeLimit)
             }
             guard released.map(\.point) == shards.map(\.point) else {
                 throw Failure(.unavailable, "a shard accepted commands while it was paused")
@@ -101,7 +101,7 @@ package struct ConsistentCut {
         } catch {
             // Release the others, so that their callers need not wait until the pauses expire.
             _ = try? await each(shards) { (shard) throws(Failure) in
-                (try? await cluster.release(shard.group, on: shard.owner, cut: token, timeout: timeLimit))
+                (try? await cluster.liftFence(shard.group, on: shard.owner, backup: token, timeout: timeLimit))
                     ?? shard.point
             }
             throw error
@@ -263,7 +263,7 @@ struct ClusterCopy {
         let clock = ContinuousClock()
         let limit = clock.now + Self.timeLimit
         while true {
-            let replica = try await cluster.standing(of: group, on: node, timeout: .seconds(2))
+            let replica = try await cluster.replicaStatus(of: group, on: node, timeout: .seconds(2))
             if replica.committed >= end { return replica }
             guard clock.now < limit else {
                 throw Failure(.unavailable, "it is at entry \(replica.committed), the cut at \(end)")

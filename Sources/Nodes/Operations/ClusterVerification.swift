@@ -76,7 +76,7 @@ package struct ClusterVerification: Sendable {
         var replicas: [(node: NodeID, log: ReplicaStatus)] = []
         for node in nodes {
             do throws(Failure) {
-                replicas.append((node, try await cluster.standing(of: shard.group, on: node, timeout: limit)))
+                replicas.append((node, try await cluster.replicaStatus(of: shard.group, on: node, timeout: limit)))
             } catch {
                 report.unchecked.append("\(shard.shard) on node \(node): \(error.message)")
             }
@@ -231,7 +231,7 @@ extension ClusterVerification.Report {
                 .findings, "states-differ",
                 "the replicas have different states for the same events: "
                     + "\(first)\(differing.count > 1 ? " and \(differing.count - 1) more" : ""). If all nodes run "
-                    + "the same program, rebuild them: holdfast entity remake KIND ID")
+                    + "the same program, rebuild them: holdfast entity rebuild KIND ID")
         }
         if let first = unchecked.first {
             throw OperationFailure(

@@ -169,7 +169,8 @@ private enum MemberLookup {
         var status = try await status(of: cluster)
         while member.status != .removed, status.members.contains(where: { $0.node == member.id && $0.isReachable }) {
             // Asks the node itself, as the others may not have noticed its end yet.
-            let isRunning = (try? await cluster.standing(of: .directory, on: member.id, timeout: .seconds(1))) != nil
+            let isRunning =
+                (try? await cluster.replicaStatus(of: .directory, on: member.id, timeout: .seconds(1))) != nil
             guard !isRunning, clock.now < end else {
                 throw OperationFailure(
                     .refused, "running",

@@ -78,7 +78,7 @@ struct NodeView {
     let isLost: Bool
     private let kinds: Set<String>?
 
-    init(_ member: Member, _ report: NodeReport?, _ settings: PlanSettings) {
+    init(_ member: Member, _ report: NodeHealth?, _ settings: PlanSettings) {
         id = member.id
         status = member.status
         // A node without any report is neither alive nor lost.
@@ -137,7 +137,7 @@ public struct PlanSettings: Hashable, Sendable {
 /// The reports that the coordinator has received recently. Kept in its memory only: a new coordinator starts empty.
 public struct ClusterReport: Hashable, Sendable {
     /// Sorted by node.
-    public private(set) var nodes: [NodeReport]
+    public private(set) var nodes: [NodeHealth]
     /// Sorted by group, group 0 included. A group without a known leader is missing.
     public private(set) var groups: [GroupReport]
     /// Orders that were sent and are neither answered nor given up. These groups get no further order, and they count
@@ -151,7 +151,7 @@ public struct ClusterReport: Hashable, Sendable {
     /// From `LoadMeter`.
     package var rates: [[GroupID: Double]] = []
 
-    public init(nodes: [NodeReport], groups: [GroupReport], pending: [GroupOrder] = []) {
+    public init(nodes: [NodeHealth], groups: [GroupReport], pending: [GroupOrder] = []) {
         self.nodes = nodes.sorted { $0.node < $1.node }
         self.groups = groups.sorted { $0.group < $1.group }
         self.pending = pending
@@ -159,7 +159,7 @@ public struct ClusterReport: Hashable, Sendable {
 }
 
 /// What the coordinator knows about a node. Its own silence is zero.
-public struct NodeReport: Hashable, Sendable {
+public struct NodeHealth: Hashable, Sendable {
     public var node: NodeID
     /// The time since the node's last message, at most as long as this node has been the coordinator.
     public var silence: Span

@@ -142,7 +142,7 @@ extension DirectoryCommand: CustomStringConvertible {
         case .finalizeFormat(let floor): "finalize format \(floor)"
         case .pauseEffects(let handler): "pause the effects of \(handler)"
         case .resumeEffects(let handler): "resume the effects of \(handler)"
-        case .holdTimers(let moment): "hold the timers due before \(moment)"
+        case .holdTimers(let moment): "suspend the timers due before \(moment)"
         case .releaseTimers: "release the timers"
         }
     }

@@ -8,7 +8,7 @@ extension RequestFailure {
     /// A shard's reason for not executing a request.
     init(rejection: Failure, by shard: ShardMachine? = nil) {
         self.init(rejection.code == .overloaded ? .notCommitted : .invalid, rejection)
-        if rejection.code == .sessionExpired { place = shard?.nextSessionEpoch }
+        if rejection.code == .sessionExpired { sessionEpoch = shard?.nextSessionEpoch }
     }
 
     static let leadershipLost = RequestFailure(

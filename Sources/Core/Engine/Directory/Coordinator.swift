@@ -251,7 +251,7 @@ extension Engine {
     func clusterReport() -> ClusterReport {
         let since = coordinator.since ?? now
         var nodes = [
-            NodeReport(
+            NodeHealth(
                 node: node, silence: .zero, reachableFor: now - since + settings.plan.steadyAfter,
                 kinds: Set(runtimes.keys)
             )
@@ -261,7 +261,7 @@ extension Engine {
             let silence =
                 peers.isInReach(peer) ? now - (link.lastHeard ?? since) : now - max(since, link.lastHeard ?? since)
             nodes.append(
-                NodeReport(
+                NodeHealth(
                     node: peer, silence: silence, reachableFor: link.heardSince.map { now - $0 } ?? .zero,
                     kinds: link.kinds))
         }

@@ -7,7 +7,7 @@ public import HoldfastPrimitives
 /// It goes by handshakes as well as by the directory, which learns of a start only once a majority has stored it.
 struct AddressBook {
     /// What other nodes reported in handshakes.
-    private var identities: [NodeID: KnownPeer] = [:]
+    private var identities: [NodeID: PeerIncarnation] = [:]
     /// The other members, as last reported to the shell.
     private(set) var addresses: [EngineOutputs.PeerAddress] = []
     /// The nodes that recoveries have given up. Sorted.
@@ -17,7 +17,7 @@ struct AddressBook {
     /// In the journal, a node that was given up has a start that no process can follow.
     private static let lostStart = UInt64(Int64.max)
 
-    init(_ known: [KnownPeer], broken: BrokenRules) {
+    init(_ known: [PeerIncarnation], broken: BrokenRules) {
         self.broken = broken
         for peer in known {
             if peer.start == Self.lostStart {
@@ -29,11 +29,11 @@ struct AddressBook {
     }
 
     /// - Returns: the row for the journal; nil if the node was given up before.
-    mutating func giveUp(_ node: NodeID) -> KnownPeer? {
+    mutating func giveUp(_ node: NodeID) -> PeerIncarnation? {
         guard !lineage.contains(node) else { return nil }
         lineage = (lineage + [node]).sorted()
         let address = identities.removeValue(forKey: node)?.address ?? ""
-        return KnownPeer(node: node, address: address, start: Self.lostStart, process: .zero)
+        return PeerIncarnation(node: node, address: address, start: Self.lostStart, process: .zero)
     }
 
     var seenAddresses: Set<String> { Set(identities.values.map(\.address)) }
@@ -51,7 +51,7 @@ struct AddressBook {
     }
 
     /// - Returns: false if this start of the node, or a later one, is known already.
-    mutating func insert(_ peer: KnownPeer) -> Bool {
+    mutating func insert(_ peer: PeerIncarnation) -> Bool {
         guard peer.start > identities[peer.node]?.start ?? 0, peer.start < Self.lostStart, !lineage.contains(peer.node)
         else { return false }
         identities[peer.node] = peer
@@ -143,7 +143,7 @@ extension Engine {
     /// connected. It is also needed by a node that was killed before its disk had the committed directory: it knows
     /// nobody, and must answer those that dial it.
     public func meet(_ peer: NodeID, at address: String, starts: StartHistory) {
-        let known = KnownPeer(node: peer, address: address, start: starts.count, process: starts.process)
+        let known = PeerIncarnation(node: peer, address: address, start: starts.count, process: starts.process)
         guard peer != node, addressBook.insert(known) else { return }
         disk.batch.meet(known)
         guard membership.isRestored, let directory else { return }

@@ -43,7 +43,7 @@ extension Engine {
         return Survey(
             node: node, file: identity.file, lineage: lineage,
             peers: addressBook.addresses(in: directory, for: node).map {
-                Survey.Peer(node: $0.node, address: $0.address, isInReach: peers.isInReach($0.node))
+                Survey.Reachability(node: $0.node, address: $0.address, isInReach: peers.isInReach($0.node))
             },
             members: directory.members, kinds: directory.kinds, recoveries: directory.recoveries,
             epoch: promises.compactMap { $0?.term.epoch }.max() ?? 0,

@@ -8,7 +8,7 @@ package struct Survey: Codable, Sendable {
     var file: UniqueID
     var lineage: [NodeID]
     /// The other nodes that it knows, also from handshakes alone.
-    package var peers: [Peer]
+    package var peers: [Reachability]
     // The directory at the end of its log, committed or not.
     package var members: [Member]
     var kinds: [KindRecord]
@@ -17,7 +17,7 @@ package struct Survey: Codable, Sendable {
     var epoch: UInt64
     var logs: [Log]
 
-    package struct Peer: Codable, Sendable {
+    package struct Reachability: Codable, Sendable {
         var node: NodeID
         package var address: String
         var isInReach: Bool

@@ -2,65 +2,98 @@ public import HoldfastPrimitives
 internal import HoldfastRaft
 
 /// Decides which entries of a replica are trimmed, on nodes that keep a limited history.
+///
+/// It trims behind a checkpoint that a majority of the voters has, so that the state survives the loss of this disk.
 struct Retention {
+    /// The replica's log as it is now.
+    struct Log {
+        var first: LogIndex
+        var applied: LogIndex
+        /// The newest durable checkpoint here, and on each voter.
+        var checkpoint: LogIndex
+        var votersCheckpoints: [LogIndex]
+        var consumed: Consumed
+    }
+
+    /// How far the consumers of a shard have read.
+    enum Consumed: Equatable {
+        /// There is no report since the last tick, so nothing counts as read.
+        case unknown
+        case noConsumers
+        /// The last entry that every consumer has acknowledged.
+        case through(LogIndex)
+    }
+
     /// Entries before this one are trimmed, or about to be.
-    fileprivate var trimming: LogIndex = .zero
+    private var trimming: LogIndex = .zero
     /// A consumer is so far behind that entries are trimmed before it has read them.
-    fileprivate var isLeavingConsumers = false
+    private(set) var isLeavingConsumers = false
+
+    /// - Returns: the first entry to keep; nil if there is nothing new to trim.
+    mutating func trim(_ log: Log, _ settings: EngineSettings) -> LogIndex? {
+        guard let retained = settings.retainedEntries, log.applied.rawValue >= retained, !log.votersCheckpoints.isEmpty
+        else { return nil }
+        let expired = LogIndex(log.applied.rawValue - UInt64(max(retained, 0)))
+        let unwanted = lastUnwanted(upTo: expired, log.consumed, unreadMax: settings.unreadEntriesMax)
+        let onMajority = log.votersCheckpoints.sorted(by: >)[log.votersCheckpoints.count / 2]
+        let kept = min(onMajority, log.checkpoint, unwanted).next
+        guard kept > log.first, kept > trimming else { return nil }
+        trimming = kept
+        return kept
+    }
+
+    /// The last expired entry that no consumer needs. At most `unreadMax` expired entries stay for consumers.
+    private mutating func lastUnwanted(upTo expired: LogIndex, _ consumed: Consumed, unreadMax: Int) -> LogIndex {
+        guard unreadMax > 0, consumed != .noConsumers else { return expired }
+        let bound = LogIndex(expired.rawValue - min(expired.rawValue, UInt64(unreadMax)))
+        guard case .through(let read) = consumed else { return bound }
+        isLeavingConsumers = read < bound
+        return min(expired, max(read, bound))
+    }
 }
 
 /// How far all consumers have read.
 struct ConsumerPositions {
     /// By kind and shard; nil if not reported since the last tick.
     fileprivate var through: [String: [LogIndex]]?
+
+    fileprivate func consumed(of replica: Replica) -> Retention.Consumed {
+        guard replica.isShard else { return .noConsumers }
+        guard let through else { return .unknown }
+        guard let shards = through[replica.kind], replica.shardNumber < shards.count else { return .noConsumers }
+        return .through(shards[Int(replica.shardNumber)])
+    }
 }
 
 extension Engine {
     func trim() {
         guard settings.retainedEntries != nil else { return }
-        for replica in consumers.through == nil ? activeReplicas : replicas { trim(replica) }
+        // The serving code may need the entries to make the checkpoint's states, so a migration comes first.
+        for replica in consumers.through == nil ? activeReplicas : replicas
+        where !replica.isInstalling && isMigrated(replica) {
+            trim(replica)
+        }
         // Valid for one tick, as there may be new consumers.
         consumers.through = nil
     }
 
-    /// Trims behind a checkpoint that a majority of the voters has, so that the state survives the loss of this disk.
-    /// It waits until the serving code has made the checkpoint's states, as it may need these entries for that.
     private func trim(_ replica: Replica) {
-        guard let retained = settings.retainedEntries, !replica.isInstalling, isMigrated(replica) else { return }
-        guard replica.raft.applied.rawValue >= retained else { return }
-        let oldest = LogIndex(replica.raft.applied.rawValue - UInt64(max(retained, 0)))
-        let voters = replica.raft.configuration.voters
-        let written = voters.map { replica.checkpoints.written(on: $0, seenFrom: node) }.sorted(by: >)
-        guard !written.isEmpty else { return }
-        let limit = min(written[written.count / 2], replica.checkpoints.written, oldestWanted(of: replica, oldest))
-        guard limit.next > replica.raft.firstAvailable, limit.next > replica.retention.trimming else { return }
-        replica.retention.trimming = limit.next
-        disk.batch.trim(replica.group, before: limit.next)
-        disk.after.trims.append((replica.group, limit.next))
-    }
-
-    /// The oldest entry that consumers still need, within a limit.
-    /// - Parameter oldest: what may be trimmed without consumers.
-    private func oldestWanted(of replica: Replica, _ oldest: LogIndex) -> LogIndex {
-        guard settings.unreadEntriesMax > 0, !replica.kind.isEmpty else { return oldest }
-        let consumed = consumers.through
-        var read = LogIndex.zero
-        if let consumed {
-            // The kind has no consumers.
-            guard let shards = consumed[replica.kind], shards.indices.contains(Int(replica.shardNumber)) else {
-                return oldest
-            }
-            read = shards[Int(replica.shardNumber)]
+        let log = Retention.Log(
+            first: replica.raft.firstAvailable, applied: replica.raft.applied, checkpoint: replica.checkpoints.written,
+            votersCheckpoints: replica.raft.configuration.voters.map {
+                replica.checkpoints.written(on: $0, seenFrom: node)
+            },
+            consumed: consumers.consumed(of: replica))
+        let wasLeavingConsumers = replica.retention.isLeavingConsumers
+        if let kept = replica.retention.trim(log, settings) {
+            disk.batch.trim(replica.group, before: kept)
+            disk.after.trims.append((replica.group, kept))
         }
-        let bound = LogIndex(oldest.rawValue - min(oldest.rawValue, UInt64(settings.unreadEntriesMax)))
-        let isLeaving = consumed != nil && read < bound
-        if isLeaving, !replica.retention.isLeavingConsumers {
+        if replica.retention.isLeavingConsumers, !wasLeavingConsumers {
             notice(
                 "events are trimmed that a consumer has not acknowledged: it is further behind than is kept for it",
                 group: replica.group)
         }
-        if consumed != nil { replica.retention.isLeavingConsumers = isLeaving }
-        return min(oldest, max(read, bound))
     }
 
     /// Reports how far all consumers have read: by kind, for each shard the last entry that every consumer has

@@ -239,7 +239,7 @@ extension Engine {
             quarantined: sorted.map {
                 ShardCode.Quarantined(entity: String(decoding: $0.key, as: UTF8.self), reason: $0.value)
             },
-            effects: effectHandlers, heldTimers: shard.heldTimers.map(SuspendedTimers.init(count:oldest:)))
+            effects: effectHandlers, heldTimers: shard.suspendedTimers.map(SuspendedTimers.init(count:oldest:)))
         respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
     }
 

@@ -82,7 +82,7 @@ struct Call: Sendable {
         case .invalid:
             // This attempt was not executed, but an earlier one may have been, or still may be.
             if mayHaveHappened, failure.saysNothingHappened { return .finish(.failed(Self.doubtful(failure))) }
-            guard failure.failure.code == .sessionExpired, let numbered, let epoch = failure.place else {
+            guard failure.failure.code == .sessionExpired, let numbered, let epoch = failure.sessionEpoch else {
                 return .finish(.failed(failure))
             }
             lastTrouble = failure.failure.message

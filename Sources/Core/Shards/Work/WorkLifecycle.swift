@@ -33,7 +33,7 @@ extension ShardMachine {
     }
 
     /// Timers that the owner has not fired because they are suspended.
-    package var heldTimers: (count: Int, oldest: Int64)? {
+    package var suspendedTimers: (count: Int, oldest: Int64)? {
         guard let end = schedule?.suspended.timersBefore?.milliseconds, let timers = work[.timers]?.waiting,
             let oldest = timers.first?.key.time, oldest < end
         else { return nil }

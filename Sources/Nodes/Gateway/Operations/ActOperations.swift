@@ -51,7 +51,7 @@ extension ClusterOperator {
     /// Rebuilds one state of a kind, or all, from their events.
     package func rebuild(_ entity: String?, of kind: String) async throws -> RebuildDocument {
         let states = try await cluster.rebuildStates(entity, of: kind, timeout: timeout)
-        await audit("remake", entity == nil ? kind : "one \(kind)")
+        await audit("rebuild", entity == nil ? kind : "one \(kind)")
         return RebuildDocument(kind, states)
     }
 

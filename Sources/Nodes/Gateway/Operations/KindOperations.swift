@@ -18,10 +18,14 @@ extension HTTPOperation {
             role: .operate, body: .required(.record(["kind": .name, "version": .integer(in: 1...Int64(UInt32.max))])),
             handler: activate),
         HTTPOperation(
-            .post, "/v1/entity/remake", id: "remakeEntity", "Rebuild one or all states of a kind from events",
-            role: .operate, body: .required(.record(["kind": .name], optional: ["id": .nullable(.entityID)])),
-            handler: rebuild),
+            .post, "/v1/entity/rebuild", id: "rebuildEntity", "Rebuild one or all states of a kind from events",
+            role: .operate, body: rebuildBody, handler: rebuild),
+        HTTPOperation(
+            .post, "/v1/entity/remake", id: "remakeEntity", "Deprecated: the former path of /v1/entity/rebuild",
+            role: .operate, body: rebuildBody, handler: rebuild),
     ]
+
+    private static let rebuildBody: Body = .required(.record(["kind": .name], optional: ["id": .nullable(.entityID)]))
 }
 
 private func listKinds(_ request: APIRequest) async throws -> Answer {

@@ -326,7 +326,7 @@ extension ClusterOverview {
         let owners = "\(count), \(owned == count ? "all" : "\(owned)") with an owner"
         let timers = heldTimers.map {
             [
-                "timers       \($0.count) held since the restore, the oldest due at \($0.since): "
+                "timers       \($0.count) suspended since the restore, the oldest due at \($0.since): "
                     + "`\(Program.current.name) timers release` releases them"
             ]
         }

@@ -197,12 +197,13 @@ struct EntityTimers: AsyncParsableCommand {
 
 struct EntityRebuild: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "remake",
+        commandName: "rebuild",
         abstract: "Rebuild the states of a kind, or of one entity, from their events.",
         discussion: """
             Runs on every node. Use it when states are wrong but their events are right; it also ends a quarantine \
             that a state has caused. Events are not changed. An entity whose events are trimmed keeps its state.
-            """)
+            """,
+        aliases: ["remake"])
 
     @Argument(help: "The entity's kind, as in counter.")
     var kind: String

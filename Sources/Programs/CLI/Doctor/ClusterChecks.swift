@@ -10,7 +10,7 @@ struct ClusterChecks {
     var status: Result<ClusterStatus, Failure>
     /// As any one node knows them; nil from an older program.
     var problems: [Problem]?
-    var heldTimers: SuspendedTimers?
+    var suspendedTimers: SuspendedTimers?
     var pausedEffects: [String] = []
 
     static func read(_ cluster: Cluster, timeout: Duration) async -> ClusterChecks {
@@ -18,7 +18,7 @@ struct ClusterChecks {
             let (map, status) = try await cluster.health(timeout: timeout)
             var checks = ClusterChecks(status: status, problems: map.problems, pausedEffects: map.pausedEffects ?? [])
             if let status = try? status.get() {
-                checks.heldTimers = await cluster.suspendedTimers(status, timeout: timeout)
+                checks.suspendedTimers = await cluster.suspendedTimers(status, timeout: timeout)
             }
             return checks
         } catch {
@@ -61,12 +61,12 @@ struct ClusterChecks {
             ]
         }
         if status.problems != nil { notes.append(.ok(.kinds, "no owner reports unserved kinds or quarantines")) }
-        if let heldTimers {
+        if let suspendedTimers {
             notes.append(
                 .ok(
                     .timers,
-                    "\(counted(heldTimers.count, "timer is", "timers are")) suspended since the restore, the first due at "
-                        + "\(Timestamp.iso8601(milliseconds: heldTimers.oldest))",
+                    "\(counted(suspendedTimers.count, "timer is", "timers are")) suspended since the restore, the first due at "
+                        + "\(Timestamp.iso8601(milliseconds: suspendedTimers.oldest))",
                     "If they should still fire, run `holdfast timers release`."))
         }
         if !pausedEffects.isEmpty {

@@ -61,8 +61,8 @@ extension JournalFile {
         var ends: [Int64: LogIndex] = [:]
     }
 
-    private func readPeers() throws(JournalError) -> [KnownPeer] {
-        var peers: [KnownPeer] = []
+    private func readPeers() throws(JournalError) -> [PeerIncarnation] {
+        var peers: [PeerIncarnation] = []
         let row = try connection.prepare(PeerRow.select)
         while try row.step() { peers.append(try PeerRow.read(row)) }
         return peers

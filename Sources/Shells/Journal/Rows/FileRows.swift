@@ -192,22 +192,22 @@ enum PeerRow {
         """
 
     /// Reads the current row of `select`.
-    static func read(_ row: Statement) throws(JournalError) -> KnownPeer {
+    static func read(_ row: Statement) throws(JournalError) -> PeerIncarnation {
         guard let node = UInt32(exactly: row.integer(0)), let process = UniqueID(row.text(3)) else {
             throw .corrupt(row.path, "table `peers` has a malformed node or process")
         }
-        let peer = KnownPeer(node: NodeID(node), address: row.text(1), start: row.unsigned(2), process: process)
+        let peer = PeerIncarnation(node: NodeID(node), address: row.text(1), start: row.unsigned(2), process: process)
         guard row.unsigned(4) == RowChecksum.of("peers", columns(peer)) else {
             throw .corrupt(row.path, "the checksum of node \(node) in table `peers` is wrong")
         }
         return peer
     }
 
-    static func write(_ peer: KnownPeer, with statement: Statement) throws(JournalError) {
+    static func write(_ peer: PeerIncarnation, with statement: Statement) throws(JournalError) {
         try statement.run(columns(peer) + [.unsigned(RowChecksum.of("peers", columns(peer)))])
     }
 
-    private static func columns(_ peer: KnownPeer) -> [SQLValue] {
+    private static func columns(_ peer: PeerIncarnation) -> [SQLValue] {
         [
             .integer(Int64(peer.node.rawValue)), .text(Array(peer.address.utf8)), .unsigned(peer.start),
             .text(Array(peer.process.description.utf8)),

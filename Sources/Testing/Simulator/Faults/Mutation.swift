@@ -93,7 +93,7 @@ public struct Mutation: Sendable {
         Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
         Mutation("keep-lost-proposals", .keepLostProposals, 95, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("take-any-place", .acceptAnyEpoch, 21, "a session's epoch comes from its shard"),
+        Mutation("accept-any-epoch", .acceptAnyEpoch, 21, "a session's epoch comes from its shard"),
         Mutation(
             "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 14, "an installed checkpoint brings its request ids"),
     ]
@@ -191,7 +191,7 @@ public struct Mutation: Sendable {
             "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
             faults: [.crashAll], load: .purses),
         Mutation(
-            "forget-lanes", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
+            "forget-channels", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
         Mutation("send-unnumbered", .sendUnnumbered, 2, "a message has one number in all attempts", load: .purses),
         Mutation(

@@ -85,7 +85,7 @@ struct SimulatedDisk {
     }
 
     var identity: FileIdentity
-    var peers: [NodeID: KnownPeer] = [:]
+    var peers: [NodeID: PeerIncarnation] = [:]
     var groups: [GroupID: Group] = [:]
     var tombstones: [GroupID: Tombstone] = [:]
 
