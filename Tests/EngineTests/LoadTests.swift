@@ -69,6 +69,22 @@ import Testing
         #expect(isActive() && replica.isBusyWithStates)
     }
 
+    @Test func `a rebuilt state is stored and can be rebuilt again, with no entry in between`() throws {
+        let node = try LoneNode()
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        _ = node.ask(increment("a", key: "k"))
+        let events = EventRun(Array(#"[{"incremented":{"by":1}}]"#.utf8), of: 1)
+        node.stored.state = StoredState(events: [events], insteadOf: StoredState(revision: 1, state: []))
+        let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, question: .remake([Array("a".utf8)]))
+        for _ in 1...2 {
+            let token = node.ask(.cluster(.replica(inquiry)))
+            try node.pass(.seconds(1)) { node.responses[token] != nil }
+            #expect(try node.document(token) == RebuildReport(remade: 1, kept: []))
+        }
+        #expect(replica.hasUnsavedChanges)
+        try node.pass(Checkpoints.Default.interval + .seconds(1)) { !replica.hasUnsavedChanges }
+    }
+
     @Test func `large shards share the memory that small ones leave`() {
         #expect(MemoryBudget.limits(used: [0, 0], total: 3_200) == [1_600, 1_600])
         #expect(MemoryBudget.limits(used: [3_000, 0, 150, 900], total: 3_200) == [1_400, 100, 300, 1_400])

@@ -24,6 +24,8 @@ final class LoneNode {
     var onTrial: Int? { trials.first?.count }
     /// Whether trials wait for `endTrial`.
     var trialsTakeTime = false
+    /// What the disk answers to every load.
+    var stored = LoadResult()
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     private var nextToken: UInt64 = 1
 
@@ -111,7 +113,7 @@ final class LoneNode {
             effects += outputs.effects
             for load in outputs.loads {
                 engine.loaded(
-                    load.group, load.requests, load.requests.map { _ in LoadResult() }, isCheckpoint: load.isCheckpoint)
+                    load.group, load.requests, load.requests.map { _ in stored }, isCheckpoint: load.isCheckpoint)
             }
             if trialsTakeTime {
                 trials += outputs.trials

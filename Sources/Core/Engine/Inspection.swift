@@ -76,7 +76,7 @@ extension Engine {
         return lines + plan(directory, report, settings: settings.plan).map { "planned: \($0)" }
     }
 
-    /// Compares the counters of requests under way with the requests that are there; nil if they agree. Walks over
+    /// Compares the counts of requests and unsaved changes with what is there; nil if they agree. Walks over
     /// everything: for tests and the simulator.
     package var accountProblem: String? {
         var (count, bytes) = (0, 0)
@@ -88,6 +88,9 @@ extension Engine {
         for replica in replicas {
             for origin in replica.callers.origins { add(origin) }
             for origin in replica.rebuilds.origins { add(origin) }
+            if replica.hasUnsavedChanges, !replica.checkpoints.isDirty, replica.checkpoints.stage == .idle {
+                return "group \(replica.group) has changes for which no checkpoint will be due"
+            }
             let queued = replica.callers.queue.reduce(0) { $0 + $1.origin.bytes }
             if queued != replica.callers.queueBytes {
                 return

@@ -211,7 +211,7 @@ extension Engine {
         }
         replica.raft.applied(through: replica.applied)
         releaseConfirmed(replica)
-        if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
+        noteUnsavedChanges(of: replica)
         if directoryMoved { directoryChanged() }
         work(on: replica)
     }

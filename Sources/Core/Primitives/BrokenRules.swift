@@ -97,6 +97,7 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let serveAnyVersion = BrokenRules(75)
     package static let decideBehindActivation = BrokenRules(76)
     package static let trustStates = BrokenRules(77)
+    package static let forgetRebuiltStates = BrokenRules(123)
 
     // Recovery from a lost majority.
     package static let campaignWhileFrozen = BrokenRules(110)

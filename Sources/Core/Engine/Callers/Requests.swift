@@ -255,6 +255,8 @@ extension Engine {
             return fail("the journal's state of group \(group) and its log do not fit: \(error)")
         }
         crashGuard.didRun()
+        // A state that was rebuilt or upgraded is a change without an entry.
+        if !settings.broken.contains(.forgetRebuiltStates) { noteUnsavedChanges(of: replica) }
         if request.isRebuild { rebuildLoaded(request, result, replica) }
         // Before the next item is accepted: together they may need more room than there is.
         for pending in replica.callers.takeParked(request) { dispatch(pending) }

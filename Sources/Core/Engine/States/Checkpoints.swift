@@ -91,6 +91,11 @@ struct Checkpoints {
 }
 
 extension Engine {
+    /// Follows whatever may have changed a state, as otherwise no checkpoint becomes due for it.
+    func noteUnsavedChanges(of replica: Replica) {
+        if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
+    }
+
     /// One group at a time, as a checkpoint is bulk work.
     func beginCheckpoints() {
         let phase: Checkpoints.NodePhase = !isStopping ? .running : isHandingOver ? .handingOver : .stopping

@@ -115,7 +115,6 @@ extension Engine {
         {
             load(entity, toMigrateIn: replica)
         }
-        if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
         if let after = replica.migration.nextPage() {
             read(.states(at: .zero, after: after), of: replica, for: Origin(caller: .migration(replica.group)))
         } else if replica.migration.awaitsCheckpoint, !replica.shard!.hasUnwrittenMigrations {
@@ -124,7 +123,7 @@ extension Engine {
     }
 
     private func load(_ entity: [UInt8], toMigrateIn replica: Replica) {
-        guard let load = replica.shard!.migrate(entity) else { return }
+        guard let load = replica.shard!.migrate(entity) else { return noteUnsavedChanges(of: replica) }
         replica.migration.beginLoad(of: entity)
         want(load, replica)
     }

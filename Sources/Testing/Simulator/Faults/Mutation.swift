@@ -212,6 +212,9 @@ public struct Mutation: Sendable {
             "trust-states", .trustStates, 2, "replicas with different states are found and repaired",
             faults: [.wrongState], load: .purses),
         Mutation(
+            "forget-rebuilt-states", .forgetRebuiltStates, 2, "a rebuilt state gets into the next checkpoint",
+            faults: [.wrongState], load: .purses),
+        Mutation(
             "decide-behind-activation", .decideBehindActivation, 56,
             "older code decides nothing after newer code is activated", faults: [.earlyActivation],
             load: .purses),
