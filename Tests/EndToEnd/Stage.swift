@@ -4,7 +4,7 @@ import HoldfastOperations
 import HoldfastProcesses
 import Testing
 
-/// Contains all tests with real processes, of which three run at a time; see `TestSlots`.
+/// Contains all tests with real processes, of which four run at a time; see `TestSlots`.
 @Suite struct EndToEnd {
     /// Whether this is the long run, which has `HOLDFAST_LONG=1` in its environment.
     static let isLong = ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1"

@@ -1,8 +1,8 @@
-/// Runs at most three tests at a time: a cluster test mostly waits, so that a single one would not use the machine.
+/// Runs at most four tests at a time: a cluster test mostly waits, so that a single one would not use the machine.
 ///
-/// First come, first served.
+/// First come, first served, except that tests which run alone come last: the other slots would idle before each.
 actor TestSlots {
-    static let shared = TestSlots(3)
+    static let shared = TestSlots(4)
 
     private let count: Int
     private var taken = 0
@@ -15,16 +15,19 @@ actor TestSlots {
     /// - Returns: the slots to return afterwards.
     func take(isAlone: Bool) async -> Int {
         let width = isAlone ? count : 1
-        if waiting.isEmpty, taken + width <= count {
-            taken += width
-        } else {
-            await withCheckedContinuation { waiting.append((width, $0)) }
+        await withCheckedContinuation { turn in
+            waiting.insert((width, turn), at: waiting.firstIndex { $0.width > width } ?? waiting.endIndex)
+            admit()
         }
         return width
     }
 
     func giveBack(_ width: Int) {
         taken -= width
+        admit()
+    }
+
+    private func admit() {
         while let first = waiting.first, taken + first.width <= count {
             taken += first.width
             waiting.removeFirst()
