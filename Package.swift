@@ -289,7 +289,7 @@ for target in package.targets where target.type != .system {
             .enableUpcomingFeature("MemberImportVisibility"),
             .enableUpcomingFeature("InternalImportsByDefault"),
         ]
-    // tools/test builds once: these are optimized for the simulator's sake, and keep the checks of a debug build.
+    // For tools/build-tests: fast enough for the simulator, but with the checks of a debug build.
     let isHot = ["Core/", "Journal", "Simulator", "Linearizability"].contains { target.path?.contains($0) ?? false }
     if isHot, Context.environment["HOLDFAST_OPTIMIZE"] != nil {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug", "-enable-default-cmo"]))
