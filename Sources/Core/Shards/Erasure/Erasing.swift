@@ -71,7 +71,7 @@ extension ShardMachine {
             }
             try checkUnderWay(entity)
             // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
-            if revision > tombstones.origin(of: entity) { revision += 1 }
+            if revision > tombstones.origin(of: entity), !isErasureProposed(position, at: revision) { revision += 1 }
             let pepper = tombstones.pepper ?? self.pepper ?? salt
             self.pepper = pepper
             let erasure = Erasure(
@@ -86,6 +86,14 @@ extension ShardMachine {
             return .propose(StagedRecord(payload, proposal))
         } catch {
             return .reject(error)
+        }
+    }
+
+    /// A request can arrive again before its erasure is committed. Both must then name the same revision.
+    private func isErasureProposed(_ position: Int, at revision: UInt64) -> Bool {
+        proposals.queue.lazy.map(\.record.proposal).contains { proposal in
+            guard case .erase? = proposal.actions.first else { return false }
+            return proposal.position == position && proposal.revision == revision
         }
     }
 

@@ -100,10 +100,6 @@ extension Simulation {
         case (.retrying, .committed), (.retrying, .answered):
             fail("a retry of an erased command of \(erasure.name) took effect")
         case (.reading, .answered(let answered)):
-            // A duplicated frame may repeat the erasure before it is committed, and the second one takes a revision, too.
-            if scenario.doubled > 0, answered.revision == erasure.receipt!.revision + 1 {
-                erasure.receipt!.revision += 1
-            }
             let (erasedAt, state) = (erasure.receipt!.revision, answered.value.text)
             if answered.revision != erasedAt || !state.contains(#""cents":0"#) {
                 fail("an entity that was erased at revision \(erasedAt) is \(state) at revision \(answered.revision)")
