@@ -91,7 +91,7 @@ struct Checkpoints {
 }
 
 extension Engine {
-    /// Follows whatever may have changed a state, as otherwise no checkpoint becomes due for it.
+    /// Call this after anything that may change a state, or no checkpoint will become due for the change.
     func noteUnsavedChanges(of replica: Replica) {
         if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
     }
