@@ -12,10 +12,11 @@ public enum FormatVersion {
     /// Wire version 3 and journal schema 7: work in rows, nonces of effects, flows, forms of kinds, zones, recoveries,
     /// operators' acts and traces.
     public static let third: UInt32 = 3
-    /// The oldest version that this program writes and sends: that of the release before.
+    /// Wire version 4 and journal schema 8: erasures in rows, ids compared as bytes, and retained history for new replicas.
+    public static let fourth: UInt32 = 4
+    /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
-    public static let newest: UInt32 = third
-
+    public static let newest: UInt32 = fourth
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.
