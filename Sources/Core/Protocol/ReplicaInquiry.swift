@@ -7,6 +7,8 @@ public struct ReplicaInquiry: Hashable, Sendable {
     public var node: NodeID
     public var group: GroupID
     public var question: Question
+    /// Whether `states` also asks for hashes in which the order of arrays counts. From wire version 4 on.
+    package var includesOrder = false
 
     public enum Question: Hashable, Sendable {
         /// How far the log goes, as a `ReplicaStatus`.
@@ -133,7 +135,7 @@ extension ByteWriter {
             write(UInt16(clamping: entities.count))
             for entity in entities.prefix(Int(UInt16.max)) { writeShort(entity) }
         case .states(let index, let after):
-            write(UInt8(8))
+            write(UInt8(inquiry.includesOrder ? 9 : 8))
             write(index.rawValue)
             writeShort(after)
         }
@@ -143,8 +145,9 @@ extension ByteWriter {
 extension ByteReader {
     mutating func readInquiry() throws(MalformedBytes) -> ReplicaInquiry {
         let (node, group) = (NodeID(try read()), GroupID(try read()))
+        let tag = try read(UInt8.self)
         let question: ReplicaInquiry.Question =
-            switch try read(UInt8.self) {
+            switch tag {
             case 1: .standing
             case 2: .entries(from: try readIndex(), through: try readIndex())
             case 3: .digest(from: try readIndex(), through: try readIndex())
@@ -152,10 +155,12 @@ extension ByteReader {
             case 5: .hold(cut: try read(), milliseconds: try read())
             case 6: .release(cut: try read())
             case 7: .remake(try readEntities())
-            case 8: .states(at: try readIndex(), after: try readShort())
+            case 8, 9: .states(at: try readIndex(), after: try readShort())
             case let other: throw MalformedBytes("inquiry \(other) is not known")
             }
-        return ReplicaInquiry(node: node, group: group, question: question)
+        var inquiry = ReplicaInquiry(node: node, group: group, question: question)
+        inquiry.includesOrder = tag == 9
+        return inquiry
     }
 
     private mutating func readEntities() throws(MalformedBytes) -> [[UInt8]] {

@@ -286,8 +286,13 @@ extension Request {
 extension Request {
     /// The request without what this version of the wire protocol lacks; nil if the version is not supported.
     public func spoken(in version: UInt16) -> Request? {
-        guard version < FormatVersion.third else { return self }
+        guard version < FormatVersion.fourth else { return self }
         guard version >= FormatVersion.oldest else { return nil }
+        if case .cluster(.replica(var inquiry)) = self {
+            inquiry.includesOrder = false
+            return .cluster(.replica(inquiry))
+        }
+        guard version < FormatVersion.third else { return self }
         guard case .shard(var question) = self else { return traced(by: nil) }
         question.workFilter = nil
         return .shard(question)
