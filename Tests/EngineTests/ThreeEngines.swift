@@ -14,6 +14,8 @@ final class ThreeEngines {
     var batches = 0
     /// Whether the network loses a message.
     var loses: (_ from: NodeID, PeerMessage) -> Bool = { _, _ in false }
+    /// Plays the part of the journals that keeps states; returns whether it has answered anything.
+    var performs: (Engine, EngineOutputs) -> Bool = { _, _ in false }
     private(set) var responses: [UInt64: Response] = [:]
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     private var logs: [GroupID: [LogIndex: Entry]] = [:]
@@ -84,6 +86,7 @@ final class ThreeEngines {
         engine.flush(into: &outputs)
         try #require(outputs.fault == nil)
         for item in outputs.localResponses { responses[item.token] = item.response }
+        let hasAnswered = performs(engine, outputs)
         if let batch = outputs.batch {
             for case .append(let group, let entries) in batch.operations {
                 for entry in entries { logs[group, default: [:]][entry.index] = entry }
@@ -97,7 +100,7 @@ final class ThreeEngines {
                 load.group, for: load.peer, [log[load.from]!], previousTerm: log[load.from.previous]?.term ?? .zero)
         }
         for frame in outputs.frames { try deliver(frame, from: engine.node) }
-        return outputs.batch != nil || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty
+        return hasAnswered || outputs.batch != nil || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty
     }
 
     private func deliver(_ frame: EngineOutputs.PeerFrame, from sender: NodeID) throws {
