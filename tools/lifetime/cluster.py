@@ -1,0 +1,217 @@
+"""The nodes, and the command line with which an operator handles them."""
+
+import contextlib
+import itertools
+import json
+import os
+import random
+import shlex
+import signal
+import sqlite3
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+from .gateway import Gateway
+from .plan import Settings
+from .processes import Ports, Result, Service, execute
+from .verdict import Judge
+
+NODES_MAX = 7
+# Exit codes.
+UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED = 69, 74, 75, 76
+
+
+def query(database: str, statement: str, *arguments: object) -> list[Any]:
+    with contextlib.closing(sqlite3.connect(f"file:{database}?mode=ro", uri=True, timeout=30)) as connection:
+        return connection.execute(statement, arguments).fetchall()
+
+
+class Node(Service):
+    def __init__(self, judge: Judge, name: str, port: int, http_port: int, zone: str | None, program: str) -> None:
+        super().__init__(judge, name)
+        self.folder = f"data/{name}"
+        self.journal = f"{self.folder}/journal.db"
+        self.port = port
+        self.gateway = Gateway(http_port, judge.patience)
+        self.zone = zone
+        self.program = program
+
+    @property
+    def address(self) -> str:
+        return f"127.0.0.1:{self.port}"
+
+    @property
+    def is_ready(self) -> bool:
+        return self.is_running and "ready" in Path(f"{self.name}.out").read_text()
+
+
+class Cluster:
+    def __init__(self, judge: Judge, settings: Settings, ports: Ports) -> None:
+        self.judge = judge
+        self.settings = settings
+        # The members, as the operator sees them. The list is replaced, never changed, as other threads read it.
+        self.nodes: list[Node] = []
+        self.bank_version = settings.bank_version
+        self.is_upgraded = not settings.begins_with_earlier_release
+        # The operator's next command is killed after this many seconds.
+        self.interruption: float | None = None
+        self.interruptions = 0
+        self._ports = ports
+        self._numbers = itertools.count(1)
+
+    def program(self, *, is_upgraded: bool | None = None, bank_version: int | None = None) -> str:
+        folder = "bin" if (self.is_upgraded if is_upgraded is None else is_upgraded) else "earlier"
+        return f"{folder}/{'Bank' if (bank_version or self.bank_version) == 2 else 'BankBefore'}"
+
+    @property
+    def addresses(self) -> str:
+        return ",".join(node.address for node in self.nodes)
+
+    def any_gateway(self) -> Gateway:
+        return random.choice(self.nodes).gateway
+
+    # Nodes
+
+    def new_node(self) -> Node:
+        """In the zone that has the fewest."""
+        zone = min(self.settings.zones, key=[node.zone for node in self.nodes].count, default=None)
+        name = f"n{next(self._numbers)}"
+        return Node(self.judge, name, self.free_port(), self.free_port(), zone, self.program())
+
+    def free_port(self) -> int:
+        return self._ports.take([port for node in self.nodes for port in (node.port, node.gateway.port)])
+
+    def options(self, node: Node, seeds: Sequence[Node] | None = None) -> list[str]:
+        words = ["--data", node.folder, "--name", node.name, "--listen", node.address]
+        words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
+        words += ["--zone", node.zone] if node.zone else []
+        seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds
+        return words + [word for seed in seeds for word in ("--seed", seed.address)]
+
+    def launch(self, node: Node, *more: str, seeds: Sequence[Node] | None = None) -> None:
+        node.launch(self.line("node", *self.options(node, seeds), *more, program=node.program))
+
+    def start(self, node: Node, *more: str, seeds: Sequence[Node] | None = None) -> None:
+        self.launch(node, *more, seeds=seeds)
+        node.must_run = True
+
+    def await_ready(self, node: Node) -> None:
+        self.judge.eventually("processes-live", lambda: None if node.is_ready else f"{node.name} does not get ready")
+
+    def stop(self, node: Node) -> None:
+        node.end(signal.SIGTERM)
+        self.judge.expect("processes-live", node.exit_code == 0, f"after SIGTERM, {node.last_words}")
+
+    def join(self, count: int) -> None:
+        """Starts nodes on empty folders, all at once."""
+        seeds = self.nodes
+        for _ in range(count):
+            node = self.new_node()
+            with node.lock:
+                self.start(node, seeds=seeds)
+                self.nodes = [*self.nodes, node]
+        for node in self.nodes[len(seeds) :]:
+            self.await_ready(node)
+
+    def forget(self, node: Node) -> None:
+        self.nodes = [other for other in self.nodes if other is not node]
+
+    # Commands
+
+    def line(self, command: str, *words: object, program: str | None = None) -> list[str]:
+        return [program or self.program(is_upgraded=True), *command.split(), *map(str, words)]
+
+    def _execute(self, words: Sequence[str], seconds: float | None = None) -> Result:
+        return execute(words, seconds or 2 * self.judge.patience)
+
+    def connection(self) -> list[str]:
+        return ["--connect", self.addresses]
+
+    def run(self, command: str, *words: object) -> Result:
+        """One attempt."""
+        line = self.line(command, *words)
+        self.judge.note(shlex.join(line))
+        return self._execute(line)
+
+    def look(self, command: str, *words: object, program: str | None = None) -> Result:
+        """Asks the cluster something, until it answers."""
+        line = self.line(command, *words, *self.connection(), "--json", program=program)
+        return self._repeat(lambda: self._execute(line))
+
+    def attempt(self, command: str, *words: object) -> Result:
+        """One attempt, which may be killed half-way."""
+        seconds, self.interruption = self.interruption, None
+        if seconds is None:
+            return self.run(command, *words)
+        line = self.line(command, *words)
+        self.judge.note(f"timeout -s KILL {seconds:.3f} {shlex.join(line)}")
+        self.interruptions += 1
+        return self._execute(line, seconds)
+
+    def operate(self, command: str, *words: object, is_done: Callable[[], object] = lambda: False) -> Result:
+        """Repeats a command to the cluster until it succeeds, or `is_done` finds that an earlier attempt has."""
+        return self._repeat(lambda: self.attempt(command, *words, *self.connection(), "--json"), is_done)
+
+    def operate_on_files(self, command: str, *words: object, is_done: Callable[[], object] = lambda: False) -> Result:
+        return self._repeat(lambda: self.attempt(command, *words), is_done)
+
+    def _repeat(self, attempt: Callable[[], Result], is_done: Callable[[], object] = lambda: False) -> Result:
+        limit = time.monotonic() + self.judge.patience
+        while True:
+            result = attempt()
+            may_have_happened = result.code in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL)
+            if result.code == 0 or (may_have_happened and is_done()):
+                return result
+            if not may_have_happened or time.monotonic() > limit:
+                self.judge.fail("operations-succeed", str(result))
+            time.sleep(0.2)
+
+    def get(self, path: str, *, body: object = None, unless: str | None = None) -> Any:
+        """The first answer from any node to a question; None for an error with the code `unless`."""
+        limit = time.monotonic() + self.judge.patience
+        while True:
+            gateway = self.any_gateway()
+            answer = gateway.get(path) if body is None else gateway.call("POST", path, json.dumps(body), {})
+            if answer.status == 200 or (unless and answer.code == unless):
+                return None if answer.code else answer.body
+            if not (answer.says_nothing_happened or answer.is_in_doubt) or time.monotonic() > limit:
+                self.judge.fail("any-node-answers", f"{gateway.url}{path} answers {answer}")
+            time.sleep(0.1)
+
+    # What the cluster says about itself
+
+    def status(self) -> Any:
+        found: list[Any] = []
+
+        def problem() -> str | None:
+            found[:] = [self.get("/v1/cluster")]
+            return None if found[0]["coordinator"] else "no coordinator answers"
+
+        self.judge.eventually("any-node-answers", problem)
+        return found[0]
+
+    def members(self) -> list[Any]:
+        return [member for member in self.status()["members"] if member["status"] != "removed"]
+
+    def number(self, node: Node) -> int | None:
+        """Of the newest member at its address."""
+        return max((int(each["node"]) for each in self.members() if each["address"] == node.address), default=None)
+
+    def log_ends(self) -> dict[str, int]:
+        """The last entry of each shard in any journal. All nodes must be running."""
+        ends: dict[str, int] = {}
+        for node in self.nodes:
+            for shard, last in query(node.journal, "SELECT shard, last_index FROM shard_status"):
+                ends[shard] = max(ends.get(shard, 0), last)
+        return ends
+
+    def trimmable(self, ends: dict[str, int]) -> dict[str, int]:
+        """The last entry of each shard that retention may have taken."""
+        retain = self.settings.retain
+        return {shard: 0 if retain is None else max(0, last - retain) for shard, last in ends.items()}
+
+
+def exists(path: str) -> Callable[[], bool]:
+    return lambda: os.path.exists(path)

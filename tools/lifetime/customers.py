@@ -1,0 +1,113 @@
+"""Sends commands and erasures over HTTP, finds out what became of each, and tells the model."""
+
+import itertools
+import json
+import random
+import re
+import shlex
+import time
+from typing import Any
+
+from .cluster import Cluster
+from .gateway import Answer, Gateway, path_of
+from .model import Command, Entity, Erasure, Model, Outcome, Receipt
+
+
+def receipt_of(body: Any) -> Receipt:
+    return Receipt(body["receipt"]["shard"], body["receipt"]["index"], body["receipt"]["revision"])
+
+
+class Customers:
+    def __init__(self, cluster: Cluster, model: Model) -> None:
+        self.cluster = cluster
+        self.judge = cluster.judge
+        self.model = model
+        self._numbers = itertools.count(1)
+
+    def number(self) -> int:
+        return next(self._numbers)
+
+    def new_key(self) -> str:
+        return f"k{self.number()}-".ljust(self.cluster.settings.key_bytes, "k")
+
+    def begin(self, entity: Entity, name: str, body: dict[str, Any], key: str | None) -> Command:
+        command = Command(entity, name, body, key, time.monotonic())
+        self.model.add(command)
+        return command
+
+    def send(self, entity: Entity, name: str, body: dict[str, Any], *, insists: bool = True) -> Command:
+        """With a key. A customer who does not insist believes that nothing happened, if every answer says so."""
+        command = self.begin(entity, name, body, self.new_key())
+        self.conclude(command, self._until_certain("POST", self._path(command), body, command.key, insists))
+        return command
+
+    def send_once(self, entity: Entity, name: str, body: dict[str, Any], key: str | None, via: Gateway) -> Answer:
+        command = self.begin(entity, name, body, key)
+        answer = self._call(via, "POST", self._path(command), body, key)
+        self.conclude(command, answer)
+        return answer
+
+    def conclude(self, command: Command, answer: Answer) -> None:
+        if answer.status == 200:
+            command.receipt, command.reply, command.outcome = (
+                receipt_of(answer.body),
+                answer.body["reply"],
+                Outcome.DONE,
+            )
+        elif answer.status == 422:
+            command.outcome = Outcome.REFUSED
+            self.judge.expect("commands-answered", command.name != "deposit", f"{command}: {answer}")
+        elif answer.says_nothing_happened:
+            command.outcome = Outcome.NOTHING
+        elif not answer.is_in_doubt and answer.code != "erased":
+            self.judge.fail("commands-answered", f"{command}: {answer}")
+        command.answered = time.monotonic()
+
+    def repeat(self, command: Command) -> None:
+        """Sends an answered command again."""
+        answer = self._until_certain("POST", self._path(command), command.body, command.key, insists=True)
+        is_same = answer.status == 200 and (receipt_of(answer.body), answer.body["reply"]) == (
+            command.receipt,
+            command.reply,
+        )
+        self.judge.expect("commands-answered", is_same or answer.code == "erased", f"{command}, sent again: {answer}")
+
+    def erase(self, entity: Entity, *, insists: bool) -> bool:
+        """Returns whether the answer says that nothing is left."""
+        sent = time.monotonic()
+        answer = self._until_certain("DELETE", path_of(entity), None, self.new_key(), insists)
+        if answer.status == 200:
+            self.note_erasure(entity, answer.body, sent)
+            return not answer.body["pending"]
+        if not answer.says_nothing_happened and answer.code != "not-found":
+            self.judge.fail("operations-succeed", f"erasing {entity}: {answer}")
+        return False
+
+    def note_erasure(self, entity: Entity, body: Any, sent: float) -> None:
+        with self.model.lock:
+            self.model.erasures[entity].append(Erasure(entity, receipt_of(body), sent, time.monotonic()))
+
+    @staticmethod
+    def _path(command: Command) -> str:
+        return f"{path_of(command.entity)}/{command.name}"
+
+    def _until_certain(self, method: str, path: str, body: object, key: str | None, insists: bool) -> Answer:
+        limit = time.monotonic() + self.judge.patience
+        while True:
+            answer = self._call(self.cluster.any_gateway(), method, path, body, key)
+            insists = insists or answer.is_in_doubt or answer.status == 0
+            if not answer.is_in_doubt and not (insists and answer.says_nothing_happened):
+                return answer
+            if time.monotonic() > limit:
+                self.judge.fail("commands-answered", f"{method} {path} is still answered with {answer}")
+            time.sleep(random.uniform(0.02, 0.2))
+
+    def _call(self, via: Gateway, method: str, path: str, body: object, key: str | None) -> Answer:
+        text = None if body is None else json.dumps(body)
+        headers = {"Idempotency-Key": key} if key else {}
+        words = ["curl", "-X", method, via.url + path, *(["-H", f"Idempotency-Key: {key}"] if key else [])]
+        answer = via.call(method, path, text, headers)
+        line = shlex.join([*words, "--json", text] if text else words)
+        line = re.sub("0{100,}", lambda zeros: f"'$(printf %0{len(zeros[0])}d 0)'", line)
+        self.judge.note(f"{line}   # {answer.status} {answer.code or ''}".rstrip())
+        return answer

@@ -1,0 +1,81 @@
+"""Everything that steps and claims share."""
+
+import random
+import threading
+from dataclasses import dataclass, field
+
+from .cluster import Cluster, Node
+from .customers import Customers
+from .model import Cut, Entity, Model
+from .plan import Settings
+from .processes import Ports
+from .receiver import Receiver
+from .verdict import Judge
+from .workers import Worker
+
+
+@dataclass(frozen=True)
+class Moment:
+    """A time at which nothing but timers went on."""
+
+    time: str
+    cut: Cut
+
+
+@dataclass(frozen=True)
+class Backup:
+    path: str
+    cut: Cut
+    # The moments that `--until` may name.
+    moments: list[Moment]
+    is_paused: bool
+
+
+@dataclass
+class Crowd:
+    """The threads of one step's traffic and trouble."""
+
+    is_over: threading.Event = field(default_factory=threading.Event)
+    customers: list[threading.Thread] = field(default_factory=list)
+    trouble: threading.Thread | None = None
+
+    def await_trouble(self) -> None:
+        if self.trouble:
+            self.trouble.join()
+
+    def end(self) -> None:
+        """The customers stay as long as the trouble."""
+        self.await_trouble()
+        self.is_over.set()
+        for thread in self.customers:
+            thread.join()
+
+
+class Life:
+    def __init__(self, judge: Judge, settings: Settings) -> None:
+        ports = Ports()
+        self.judge = judge
+        self.settings = settings
+        self.model = Model()
+        self.cluster = Cluster(judge, settings, ports)
+        self.customers = Customers(self.cluster, self.model)
+        self.receiver = Receiver(ports.take())
+        self.workers = [Worker(self.cluster, name) for name in settings.workers]
+        self.has_read_models = settings.retain is None
+        self.crowd = Crowd()
+        # Decides the details of the present step.
+        self.dice = random.Random()
+        self.is_troubled = False
+        # An account in each shard.
+        self.probes: dict[str, Entity] = {}
+        # Both are of the present cluster, so a restore empties them.
+        self.backups: list[Backup] = []
+        self.moments: list[Moment] = []
+        # What the operator has set.
+        self.pins: dict[str, Node] = {}
+        self.is_paused = False
+        self.unnamed: set[Node] = set()
+        # Whether receipts cannot arrive, so that a paid order cannot be erased.
+        self.are_receipts_held = False
+        # Payments whose receipts an operator has dropped or paused.
+        self.forbidden_receipts: set[int] = set()

@@ -1,0 +1,41 @@
+"""What an operator does. Each operation is a function of a life, and takes its choices from `life.dice`."""
+
+from collections.abc import Callable
+
+from ..life import Life
+from . import copies, entities, files, members, programs
+
+Operation = Callable[[Life], None]
+
+# With their weights.
+OPERATIONS: dict[Operation, int] = {
+    members.grow: 10,
+    members.shrink: 6,
+    members.move_to_new_machines: 4,
+    members.move_a_shard: 5,
+    members.move_a_folder: 2,
+    members.replace_a_node: 3,
+    members.repair_a_node: 3,
+    members.recover: 3,
+    copies.back_up: 9,
+    copies.restore: 7,
+    copies.restore_a_journal: 1,
+    copies.export_and_import: 2,
+    files.remove_side_files: 5,
+    files.put_back_a_copy: 2,
+    files.start_a_copy: 2,
+    files.compact: 3,
+    programs.roll_out: 5,
+    programs.upgrade_holdfast: 0,
+    entities.wait: 8,
+    entities.erase: 4,
+    entities.rebuild: 3,
+    entities.rebuild_a_read_model: 1,
+    entities.replace_a_consumer: 1,
+    entities.cancel_a_timer: 1,
+    entities.pause_or_resume_effects: 2,
+    entities.park_and_drop_effects: 2,
+}
+
+# These may not meet trouble: a copy of a folder is only recognized while the original's peers can see both.
+UNTROUBLED: set[Operation] = {files.put_back_a_copy, files.start_a_copy}

@@ -1,0 +1,194 @@
+"""Operations that change the members, or what they hold."""
+
+import itertools
+import signal
+import time
+
+from .. import claims
+from ..audit import audit, audit_followers, await_copies
+from ..cluster import NODES_MAX, REMOVED, Node
+from ..life import Life
+from ..model import Cut
+from ..processes import shell
+
+
+def grow_to(life: Life, count: int) -> None:
+    if count > len(life.cluster.nodes):
+        life.cluster.join(count - len(life.cluster.nodes))
+        claims.settle(life)
+
+
+def _drop(life: Life, node: Node) -> None:
+    life.cluster.forget(node)
+    life.pins = {shard: owner for shard, owner in life.pins.items() if owner is not node}
+
+
+def _remove(life: Life, node: Node) -> None:
+    with node.lock:
+        number = life.cluster.number(node)
+        node.must_run = False
+        _drop(life, node)
+        remove_member(life, number)
+        if node.is_running:
+            claims.ends_with(life, node, REMOVED)
+
+
+def remove_member(life: Life, number: int | None) -> None:
+    life.cluster.operate("cluster remove", number)
+
+
+def grow(life: Life) -> None:
+    count = len(life.cluster.nodes)
+    grow_to(life, life.dice.randint(min(count + 1, NODES_MAX), min(count + 4, NODES_MAX)))
+
+
+def shrink(life: Life) -> None:
+    nodes = life.cluster.nodes
+    for node in life.dice.sample(nodes, life.dice.randint(min(1, len(nodes) - 1), len(nodes) - 1)):
+        _remove(life, node)
+
+
+def move_to_new_machines(life: Life) -> None:
+    old = life.dice.sample(life.cluster.nodes, min(len(life.cluster.nodes), 3, NODES_MAX - len(life.cluster.nodes)))
+    grow_to(life, len(life.cluster.nodes) + len(old))
+    for node in old:
+        _remove(life, node)
+
+
+def move_a_shard(life: Life) -> None:
+    if life.pins and life.dice.random() < 0.3:
+        shard = life.dice.choice(sorted(life.pins))
+        del life.pins[shard]
+        life.cluster.operate("cluster move", shard, "any")
+        return
+    for _ in range(life.dice.randint(1, 3)):
+        shard = f"{life.dice.choice(['account', 'account', 'order'])}/{life.dice.randrange(life.settings.shards)}"
+        node = life.dice.choice(life.cluster.nodes)
+        life.cluster.operate("cluster move", shard, life.cluster.number(node))
+        life.pins[shard] = node
+
+
+def move_a_folder(life: Life) -> None:
+    """A node goes on at another address."""
+    old = life.dice.choice(life.cluster.nodes)
+    with old.lock:
+        life.cluster.stop(old)
+        old.port = life.cluster.free_port()
+        life.cluster.start(old)
+        life.cluster.await_ready(old)
+
+
+def replace_a_node(life: Life) -> None:
+    """A machine is gone for good, or only its disk."""
+    grow_to(life, 3)
+    old = life.dice.choice(life.cluster.nodes)
+    with old.lock:
+        number = life.cluster.number(old)
+        old.end()
+        _drop(life, old)
+        if life.dice.random() < 0.5:
+            life.cluster.join(1)
+            remove_member(life, number)
+            return
+        new = life.cluster.new_node()
+        new.port, new.zone = old.port, old.zone
+        life.cluster.start(new, "--heal")
+        life.cluster.await_ready(new)
+        life.cluster.nodes = [*life.cluster.nodes, new]
+    life.judge.eventually(
+        "operations-succeed",
+        lambda: (
+            f"--heal does not remove node {number}"
+            if any(each["node"] == number for each in life.cluster.members())
+            else None
+        ),
+    )
+
+
+def repair(life: Life, node: Node) -> None:
+    """The node is stopped, and its lock is held."""
+    before = {member["node"] for member in life.cluster.members()} - {life.cluster.number(node)}
+    interruptions = life.cluster.interruptions
+    said = life.cluster.operate_on_files("node repair", *life.cluster.options(node))
+    life.cluster.start(node)
+    life.cluster.await_ready(node)
+    text = said.output + said.errors
+    is_interrupted = life.cluster.interruptions > interruptions
+    if "--name" in text or is_interrupted:
+        life.unnamed.add(node)
+    if "pin" in text or is_interrupted:
+        life.pins = {shard: owner for shard, owner in life.pins.items() if owner is not node}
+    if is_interrupted:
+        # The first attempt may have joined without removing its predecessor.
+        for number in {member["node"] for member in life.cluster.members()} - before - {life.cluster.number(node)}:
+            remove_member(life, number)
+
+
+def repair_a_node(life: Life) -> None:
+    grow_to(life, 3)
+    node = life.dice.choice(life.cluster.nodes)
+    with node.lock:
+        node.end(life.dice.choice([signal.SIGKILL, signal.SIGTERM]))
+        if life.dice.random() < 0.3:
+            shell(life.judge, f"rm {node.folder}/*")
+        repair(life, node)
+
+
+def _choose_lost(life: Life) -> list[Node]:
+    """Nodes without which a shard has no majority, and each still has a replica."""
+    numbers = {node: life.cluster.number(node) for node in life.cluster.nodes}
+    groups = [set(shard["voters"]) for shard in life.cluster.status()["shards"]]
+    choices = []
+    for count in range(1, len(numbers)):
+        for nodes in itertools.combinations(numbers, count):
+            left = [len(voters - {numbers[node] for node in nodes}) / len(voters) for voters in groups]
+            choices += [list(nodes)] if 0 < min(left) <= 0.5 else []
+    return life.dice.choice(choices)
+
+
+def recover(life: Life) -> None:
+    """A majority is lost, with some deposits that only it has."""
+    grow_to(life, 2)
+    interruption = life.cluster.interruption
+    audit(life)
+    audit_followers(life)
+    for worker in life.workers:
+        worker.stop()
+    await_copies(life)
+    lost = _choose_lost(life)
+    numbers = [life.cluster.number(node) for node in lost]
+    absent = life.dice.choice([node for node in life.cluster.nodes if node not in lost])
+    if len(life.cluster.nodes) > 2:
+        absent.end()
+    for account in life.probes.values():
+        life.customers.send(account, "deposit", {"cents": life.dice.randint(1, 1_000)})
+    for node in lost:
+        node.end()
+        _drop(life, node)
+    if not absent.is_running:
+        life.cluster.start(absent)
+
+    def obstacle() -> str | None:
+        report = life.cluster.run("cluster recover", *numbers, *life.cluster.connection())
+        return str(report) if report.code else None
+
+    life.judge.eventually("operations-succeed", obstacle)
+    life.cluster.interruption = interruption
+    report = life.cluster.operate("cluster recover", *numbers, "--yes").json
+    kept = {shard["shard"]: shard["kept"] for shard in report["shards"] if not shard["complete"]}
+    now = time.monotonic()
+    life.model.rewind(Cut({**life.model.note_rest(now).entries, **kept}, now, now), [], now)
+    life.cluster.launch(lost[0])
+    claims.ends_with(life, lost[0], REMOVED)
+    for node in life.cluster.nodes:
+        life.cluster.await_ready(node)
+    begin_again(life)
+
+
+def begin_again(life: Life) -> None:
+    """What the guides ask for once history is set back. The workers are stopped."""
+    for worker in life.workers:
+        worker.begin_again(life.dice.choice(["oldest", "now"]) if worker.is_consumer else "oldest")
+        worker.start()
+    for name in ("balances", "revenue") if life.has_read_models else ():
+        life.cluster.operate_on_files("projection rebuild", name)

@@ -1,0 +1,51 @@
+"""Restarts, and new versions of the bank and of Holdfast."""
+
+import time
+
+from .. import claims
+from ..cluster import Node
+from ..life import Life
+
+
+def _restart(life: Life, node: Node, program: str) -> None:
+    with node.lock:
+        life.cluster.stop(node)
+        node.program = program
+        life.cluster.start(node)
+        life.cluster.await_ready(node)
+
+
+def _in_any_order(life: Life) -> list[Node]:
+    return life.dice.sample(life.cluster.nodes, len(life.cluster.nodes))
+
+
+def roll_out(life: Life) -> None:
+    """Restarts the nodes one by one, with the bank's newest version."""
+    program, nodes = life.cluster.program(bank_version=2), _in_any_order(life)
+    is_new = life.cluster.bank_version == 1
+    if is_new:
+        life.cluster.look("check", program=program)
+    for node in nodes:
+        _restart(life, node, program)
+        # From then on, only the nodes with that version answer.
+        if is_new and node is nodes[0] and len(nodes) <= 3 and life.dice.random() < 0.3:
+            life.cluster.operate("kinds activate", "account", 2)
+    life.cluster.bank_version = 2
+
+
+def upgrade_holdfast(life: Life) -> None:
+    """From the earlier release, node by node. One node may go back for a while."""
+    time.sleep(2)
+    earlier, newer = (life.cluster.program(is_upgraded=each) for each in (False, True))
+    nodes = _in_any_order(life)
+    for node in nodes:
+        _restart(life, node, newer)
+        claims.settle(life)
+    if life.dice.random() < 0.5:
+        _restart(life, nodes[0], earlier)
+        time.sleep(1)
+        _restart(life, nodes[0], newer)
+    life.crowd.end()
+    claims.settle(life)
+    life.cluster.operate("cluster finalize")
+    life.cluster.is_upgraded = True

@@ -1,0 +1,133 @@
+"""What a seed chooses: the settings of a cluster, and the steps of its life. A plan is plain data."""
+
+import dataclasses
+import json
+import random
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Self
+
+WORKERS = ("alone", "crew", "piped", "shared", "web")
+
+
+@dataclass(frozen=True)
+class Settings:
+    """Small enough that everything ages within seconds. None leaves a setting at its default."""
+
+    nodes: int
+    shards: int
+    retain: int | None
+    retain_unread: int | None
+    checkpoint_entries: int | None
+    entity_memory_bytes: int | None
+    copy_bytes_per_second: int | None
+    down_after_seconds: int
+    replace_after_seconds: int | None
+    zones: str
+    preferred_zone: str | None
+    is_founded_together: bool
+    bank_version: int
+    begins_with_earlier_release: bool
+    event_bytes: int
+    key_bytes: int
+    workers: list[str]
+
+    @classmethod
+    def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
+        retain = dice.choice([None, None, None, 30, 100, 400])
+        zones = dice.choice(["", "", "abc", "abc", "ab"])
+        # A reader that keeps its own position is not waited for, so it needs the whole history.
+        workers = [name for name in WORKERS if name != "web" or retain is None]
+        return cls(
+            nodes=dice.choice([1, 1, 2, 3, 3, 3, 3, 4]),
+            shards=dice.choice([1, 2, 3, 4, 6]),
+            retain=retain,
+            retain_unread=dice.choice([None, None, 50_000]) if retain else None,
+            checkpoint_entries=dice.choice([8, 32, 200] if retain else [8, 32, 200, None]),
+            entity_memory_bytes=dice.choice([None, 1 << 20]),
+            copy_bytes_per_second=dice.choice([None, None, 4 << 20]),
+            down_after_seconds=dice.choice([3, 10]),
+            replace_after_seconds=dice.choice([None, None, 12]),
+            zones=zones,
+            preferred_zone=dice.choice([None, None, "a"]) if zones else None,
+            is_founded_together=dice.random() < 0.3,
+            # The state of version 2 can only be made from all events, so it cannot follow trimmed ones of version 1.
+            bank_version=dice.choice([1, 1, 2] if retain is None else [2]),
+            begins_with_earlier_release=dice.random() < 0.3 and has_earlier_release,
+            event_bytes=dice.choice([0, 0, 300, 4_000, 50_000]),
+            key_bytes=dice.choice([12, 36, 255]),
+            workers=dice.sample(workers, 2),
+        )
+
+    def options(self) -> list[str]:
+        """The options that all nodes have in common."""
+        values = {
+            "--shards": self.shards,
+            "--retain": self.retain,
+            "--retain-unread": self.retain_unread,
+            "--checkpoint-entries": self.checkpoint_entries,
+            "--entity-memory-bytes": self.entity_memory_bytes,
+            "--copy-bytes-per-second": self.copy_bytes_per_second,
+            "--down-after-seconds": self.down_after_seconds,
+            "--replace-after-seconds": self.replace_after_seconds,
+            "--preferred-zone": self.preferred_zone,
+        }
+        return [word for option, value in values.items() if value is not None for word in (option, str(value))]
+
+
+@dataclass(frozen=True)
+class Step:
+    """An operator does one thing, while customers send `traffic` and `trouble` strikes."""
+
+    operation: str
+    traffic: list[str]
+    trouble: str | None
+    # Decides the details, so that they stay the same when other steps are left out.
+    seed: int
+
+    def __str__(self) -> str:
+        traffic = f", during {' and '.join(self.traffic)}" if self.traffic else ""
+        trouble = f", with {self.trouble}" if self.trouble else ""
+        return f"{self.operation}{traffic}{trouble}".replace("_", " ")
+
+
+@dataclass(frozen=True)
+class Repertoire:
+    """The names that steps are made of, with their weights."""
+
+    operations: Mapping[str, int]
+    traffic: Mapping[str, int]
+    troubles: Mapping[str, int]
+
+
+@dataclass(frozen=True)
+class Plan:
+    seed: int
+    settings: Settings
+    steps: list[Step]
+
+    @classmethod
+    def choose(cls, seed: int, length: int, repertoire: Repertoire, has_earlier_release: bool) -> Self:
+        dice = random.Random(seed)
+        settings = Settings.choose(dice, has_earlier_release)
+
+        def draw(weights: Mapping[str, int], count: int) -> list[str]:
+            return dice.choices(list(weights), list(weights.values()), k=count)
+
+        def step(operation: str) -> Step:
+            traffic = sorted(set(draw(repertoire.traffic, dice.choice([0, 2, 3, 3, 4, 4]))))
+            trouble = draw(repertoire.troubles, 1)[0] if dice.random() < 0.5 else None
+            return Step(operation, traffic, trouble, dice.getrandbits(32))
+
+        operations = draw(repertoire.operations, length)
+        if settings.begins_with_earlier_release:
+            operations[0] = "upgrade_holdfast"
+        return cls(seed, settings, [step(operation) for operation in operations])
+
+    def to_json(self) -> str:
+        return json.dumps(dataclasses.asdict(self), indent=1)
+
+    @classmethod
+    def from_json(cls, text: str) -> Self:
+        fields = json.loads(text)
+        return cls(fields["seed"], Settings(**fields["settings"]), [Step(**step) for step in fields["steps"]])

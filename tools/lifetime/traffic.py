@@ -1,0 +1,128 @@
+"""What customers do while an operator works. Each function is one visit, which is repeated until a step ends."""
+
+import functools
+import random
+import time
+import unicodedata
+from collections.abc import Callable
+
+from . import claims
+from .life import Life
+from .model import CLOSED, NEVER_MILLISECONDS, Entity, Outcome
+from .processes import at_once
+
+VETERAN = Entity("account", "veteran")
+Action = Callable[[], object]
+
+
+def twins(life: Life, kind: str, name: str) -> list[Entity]:
+    """Two ids that Unicode calls equal. Earlier releases confuse them."""
+    forms = [unicodedata.normalize("NFC", f"{name}-josé"), unicodedata.normalize("NFD", f"{name}-josé")]
+    return [Entity(kind, form) for form in forms[: 2 if life.cluster.is_upgraded else 1]]
+
+
+def regulars(life: Life) -> list[Entity]:
+    return [account for number in range(4) for account in twins(life, "account", f"regular{number}")]
+
+
+def _pay_in(life: Life, dice: random.Random, account: Entity) -> None:
+    body = {"cents": dice.randint(1, 1_000)}
+    if dice.random() < 0.15:
+        life.customers.send_once(account, "deposit", body, None, life.cluster.any_gateway())
+    else:
+        life.customers.send(account, "deposit", body, insists=dice.random() < 0.5)
+
+
+def _withdraw(life: Life, dice: random.Random, account: Entity) -> None:
+    cents = dice.choice([dice.randint(1, 300), 10**15])
+    life.customers.send(account, "withdraw", {"cents": cents}, insists=cents > 300 or dice.random() < 0.5)
+
+
+def _transfer(life: Life, dice: random.Random, account: Entity, others: list[Entity]) -> None:
+    # The bank itself compares ids as texts, and refuses a transfer to a twin.
+    receiver = CLOSED if dice.random() < 0.1 else dice.choice(others).id
+    life.customers.send(
+        account, "transfer", {"cents": dice.randint(1, 200), "to": receiver}, insists=dice.random() < 0.5
+    )
+
+
+def _repeat(life: Life, dice: random.Random, entity: Entity) -> None:
+    answered = [each for each in life.model.commands.get(entity, [])[-50:] if each.key and each.outcome is Outcome.DONE]
+    if answered:
+        life.customers.repeat(dice.choice(answered))
+
+
+def _erase(life: Life, dice: random.Random, entity: Entity) -> None:
+    if entity.kind == "order" and life.are_receipts_held:
+        return
+    is_clean = life.customers.erase(entity, insists=dice.random() < 0.5 or not life.cluster.is_upgraded)
+    if is_clean and dice.random() < 0.3:
+        claims.nothing_is_left_of(life, entity)
+
+
+def _visit(life: Life, dice: random.Random, actions: list[Action], length: int) -> None:
+    """Does some of the actions, often two at once."""
+    for _ in range(length):
+        count = dice.choice([1, 2]) if life.cluster.is_upgraded else 1
+        at_once(*dice.choices(actions, k=count))
+
+
+def payments(life: Life, dice: random.Random) -> None:
+    accounts = regulars(life)
+    account = dice.choice(accounts)
+    actions: list[Action] = [functools.partial(each, life, dice, account) for each in (_pay_in, _withdraw, _repeat)]
+    _visit(life, dice, [*actions, functools.partial(_transfer, life, dice, account, accounts)], 1)
+
+
+def guests(life: Life, dice: random.Random) -> None:
+    """Accounts that are used for a moment, erased, and used again."""
+    account = dice.choice(twins(life, "account", f"guest{life.customers.number()}"))
+    # Transfers to a guest are rare, because the sender's events keep its id.
+    lodger = Entity("account", f"lodger{dice.randrange(3)}")
+    account, receivers = (lodger, regulars(life)) if dice.random() < 0.1 else (account, [*regulars(life), lodger])
+    transfer = functools.partial(_transfer, life, dice, account, receivers)
+    actions: list[Action] = [
+        functools.partial(each, life, dice, account) for each in (_pay_in, _withdraw, _repeat, _erase)
+    ]
+    _pay_in(life, dice, account)
+    _visit(life, dice, [*actions, transfer], dice.randint(1, 6))
+
+
+def orders(life: Life, dice: random.Random) -> None:
+    totals: dict[Entity, int] = {}
+
+    def place(order: Entity) -> None:
+        item = {"sku": "0" * min(life.settings.event_bytes, 2_000), "quantity": 1, "cents": life.customers.number()}
+        milliseconds = dice.choice([dice.randint(0, 50), dice.randint(0, 5_000), NEVER_MILLISECONDS])
+        placed = life.customers.send(order, "place", {"items": [item], "expiresAfterMilliseconds": milliseconds})
+        if placed.outcome is Outcome.DONE:
+            totals[order] = placed.reply
+
+    def pay(order: Entity) -> None:
+        if order in totals:
+            life.customers.send(order, "pay", {"cents": totals[order]}, insists=dice.random() < 0.5)
+
+    pair = twins(life, "order", f"order{life.customers.number()}")
+    actions: list[Action] = [functools.partial(each, order) for order in pair for each in (place, pay, pay)]
+    actions += [functools.partial(each, life, dice, pair[0]) for each in (_erase, _repeat)]
+    for order in pair:
+        place(order)
+    _visit(life, dice, actions, dice.randint(0, 3))
+
+
+def long_history(life: Life, dice: random.Random) -> None:
+    """One account gets many events, and large ones where the bank's version allows them."""
+    size = life.settings.event_bytes if life.cluster.bank_version == 2 else 0
+    body: dict[str, object] = {"cents": 1, "reference": "0" * size} if size else {"cents": 1}
+    for _ in range(10 if size < 10_000 else 1):
+        life.customers.send(VETERAN, "deposit", body)
+    time.sleep(dice.random() * size / 500_000)
+
+
+VISITS: dict[Callable[[Life, random.Random], None], int] = {payments: 3, guests: 4, orders: 2, long_history: 2}
+
+
+def keep_visiting(life: Life, visit: Callable[[Life, random.Random], None], seed: int) -> None:
+    dice, crowd = random.Random(seed), life.crowd
+    while not crowd.is_over.wait(dice.uniform(0, 0.12)):
+        visit(life, dice)

@@ -1,0 +1,116 @@
+"""What goes wrong while an operator works. Each trouble is over when its function returns."""
+
+import contextlib
+import random
+import signal
+import sqlite3
+import time
+from collections.abc import Callable, Iterator
+
+from . import claims
+from .cluster import Node
+from .life import Life
+from .receiver import FAILED_AFTERWARDS, NOBODY_THERE, TAKEN
+from .workers import JAM
+
+
+@contextlib.contextmanager
+def _victims(life: Life, dice: random.Random, count: int) -> Iterator[list[Node]]:
+    """Ready nodes that the operator is not handling."""
+    time.sleep(dice.uniform(0, 1))
+    with contextlib.ExitStack() as held:
+        found: list[Node] = []
+        for node in dice.sample(life.cluster.nodes, len(life.cluster.nodes)):
+            if len(found) < count and node.lock.acquire(blocking=False):
+                held.callback(node.lock.release)
+                found += [node] if node.must_run and node.is_ready else []
+        yield found
+
+
+def _restart(life: Life, nodes: list[Node]) -> None:
+    for node in nodes:
+        life.cluster.start(node)
+    for node in nodes:
+        life.cluster.await_ready(node)
+
+
+def a_crash(life: Life, dice: random.Random) -> None:
+    with _victims(life, dice, dice.choice([1, 1, 2])) as nodes:
+        for node in nodes:
+            node.end()
+        time.sleep(dice.choice([0, 0.5, 1.5, 4]))
+        if nodes and dice.random() < 0.3:
+            claims.not_settled_without(life, nodes[0])
+        _restart(life, nodes)
+
+
+def a_power_cut(life: Life, dice: random.Random) -> None:
+    with _victims(life, dice, len(life.cluster.nodes)) as nodes:
+        for node in nodes:
+            node.end()
+        _restart(life, nodes)
+
+
+def a_pause(life: Life, dice: random.Random) -> None:
+    with _victims(life, dice, dice.choice([1, 1, 2])) as nodes:
+        for node in nodes:
+            node.send(signal.SIGSTOP)
+        time.sleep(dice.choice([0.3, 1.5, 3, 6]))
+        for node in nodes:
+            node.send(signal.SIGCONT)
+
+
+def an_interruption(life: Life, dice: random.Random) -> None:
+    """The operator's command is killed half-way."""
+    life.cluster.interruption = dice.choice([0.05, 0.1, 0.2, 0.5]) * dice.uniform(1, 2)
+
+
+def an_open_reader(life: Life, dice: random.Random) -> None:
+    """Another program stands in the middle of a result."""
+    with _victims(life, dice, 1) as nodes:
+        for node in nodes:
+            seconds = dice.choice([2, 4])
+            life.judge.note(
+                f"(echo 'BEGIN; SELECT count(*) FROM events;'; sleep {seconds}) | sqlite3 -readonly {node.journal} &"
+            )
+            with contextlib.closing(sqlite3.connect(f"file:{node.journal}?mode=ro", uri=True, timeout=30)) as reader:
+                reader.execute("BEGIN")
+                reader.execute("SELECT count(*) FROM journal").fetchall()
+                time.sleep(seconds)
+
+
+def an_absent_worker(life: Life, dice: random.Random) -> None:
+    """It stays away until somebody looks at what it has done."""
+    worker = dice.choice(life.workers)
+    # A shared reader that is killed keeps its shards for 30 seconds.
+    worker.stop(signal.SIGTERM if worker.is_shared and dice.random() < 0.9 else signal.SIGKILL)
+
+
+def a_hanging_worker(life: Life, dice: random.Random) -> None:
+    reader = dice.choice(dice.choice(life.workers).readers)
+    with reader.lock:
+        reader.pause(dice.uniform(1, 3))
+
+
+def failing_receivers(life: Life, dice: random.Random) -> None:
+    if life.receiver.statuses != [TAKEN]:
+        return
+    life.judge.note(f"touch {JAM}   # and the webhook's receiver fails")
+    JAM.touch()
+    life.receiver.statuses = [TAKEN, FAILED_AFTERWARDS, NOBODY_THERE]
+    time.sleep(dice.uniform(0.5, 2))
+    life.receiver.statuses = [TAKEN]
+    life.judge.note(f"rm {JAM}")
+    JAM.unlink()
+
+
+TROUBLES: dict[Callable[[Life, random.Random], None], int] = {
+    a_crash: 5,
+    a_power_cut: 1,
+    a_pause: 3,
+    an_interruption: 4,
+    an_open_reader: 2,
+    an_absent_worker: 4,
+    a_hanging_worker: 1,
+    failing_receivers: 1,
+}
