@@ -80,7 +80,8 @@ let package = Package(
             resources: [
                 .embedInCode("V0001_journal.sql"), .embedInCode("V0002_promises.sql"), .embedInCode("V0003_starts.sql"),
                 .embedInCode("V0004_details.sql"), .embedInCode("V0005_versions.sql"),
-                .embedInCode("V0006_schedules.sql"), .embedInCode("V0007_work.sql"), .embedInCode("views.sql"),
+                .embedInCode("V0006_schedules.sql"), .embedInCode("V0007_work.sql"),
+                .embedInCode("V0008_erasures.sql"), .embedInCode("views.sql"),
             ]),
         .module("Shells/Journal", core("CHoldfastSQLite", "HoldfastMigrations", .logging)),
         .module("Shells/Transport", ["HoldfastPrimitives", .nioCore, .nioPosix, .nioSSL, .logging]),

@@ -19,12 +19,15 @@ public enum Migrations {
         Step(version: 5, name: "versions", sql: text(PackageResources.V0005_versions_sql), isAddition: true),
         Step(version: 6, name: "schedules", sql: text(PackageResources.V0006_schedules_sql), isAddition: true),
         Step(version: 7, name: "work", sql: text(PackageResources.V0007_work_sql), isAddition: true),
+        Step(version: 8, name: "erasures", sql: text(PackageResources.V0008_erasures_sql), isAddition: true),
     ]
 
     /// The `user_version` of a file from its first entry of format 2 on.
     package static let details = 6
     /// The same from its first row in `work` on.
     package static let workRows = 7
+    /// The same from its first row in `erasures` on.
+    package static let erasureRows = 8
 
     /// The statements that create the current views.
     public static let views: String = text(PackageResources.views_sql)

@@ -1,12 +1,25 @@
 import CHoldfastSQLite
 import Foundation
 import HoldfastEngine
+import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
 import Testing
 
 @testable import HoldfastJournal
+
+extension ShardCheckpoint {
+    /// Adds a replica's only row of an erased entity.
+    mutating func addTombstone(_ hash: UInt64) throws {
+        tombstones = [
+            try TombstoneRow(
+                entity: hash, revision: 4, index: index, requestIDs: [0, 0, 0, 0] + [UInt8](repeating: 7, count: 8))
+        ]
+        let rows = work.isEmpty ? "" : #","workRows":\#(work.count),"nextWork":9"#
+        meta = Array(#"{"newestKey":0,"keyBuckets":[],"graveyard":{"rows":1}\#(rows)}"#.utf8)
+    }
+}
 
 /// Nothing of an erased entity remains in the file.
 @Suite struct ScrubTests {
@@ -53,6 +66,102 @@ import Testing
         #expect(try reader.verify(replaying: []).problems == [])
         #expect(try reader.traces(group1, of: Array("bob".utf8), through: LogIndex(7)).entries == [5, 6, 7])
         reader.close()
+        try file.close()
+    }
+
+    @Test func `a long history is overwritten in slices, is never shown meanwhile, and a restart goes on`() throws {
+        let folder = Folder()
+        var options = JournalOptions()
+        (options.rowsPerFlush, options.listedEntriesMax, options.scrubRowsMax) = (16, 5, 7)
+        var (file, _) = try JournalFile.opened(folder, options)
+        var log = LogMaker()
+        let entries = log.increments(60) + log.increments(3, of: "bob")
+        try file.write(
+            batch {
+                $0.createGroup(descriptor())
+                $0.hardState(group1, term: Term(1), vote: nil)
+            })
+        for entry in entries { try file.write(batch { $0.append(group1, [entry]) }) }
+        var (point, state) = checkpoint(entries[59])
+        let reply = StoredReply(
+            index: LogIndex(2), term: Term(1), revision: 2, fingerprint: 1,
+            outcome: CommandResult(json: Array("2".utf8)))
+        state.sessions = [
+            SessionRow(
+                client: 1, opened: 0, acknowledgedBelow: 1, lastIndex: LogIndex(2),
+                replies: [NumberedReply(number: 1, reply: reply)])
+        ]
+        try file.write(batch { [point, state] in $0.checkpoint(group1, at: point, state) })
+        var reader = try JournalReader(path: file.path, index: file.index, options: options)
+        let traces = try reader.traces(group1, of: Array("alice".utf8), through: LogIndex(63))
+        #expect(traces.entries == [2, 56, 57, 58, 59, 60] && traces.first == 56)
+
+        (point, state) = checkpoint(entries[62])
+        state.entities = [
+            EntityRow(
+                entity: Array("bob".utf8), stored: StoredState(revision: 3, state: Array(#"{"balance":30}"#.utf8)))
+        ]
+        state.scrubs = [scrub("alice", knowsName: false, entries: traces.entries, at: 63)]
+        state.scrubs[0].first = LogIndex(56)
+        try state.addTombstone(state.scrubs[0].hash)
+        try file.write(batch { [point, state] in $0.checkpoint(group1, at: point, state) })
+        #expect(try folder.rows("SELECT count(*) FROM journal WHERE entity = 'alice'") == ["47"])
+        let given = try reader.entries(group1, from: LogIndex(1), through: LogIndex(63), bytesMax: .max).entries
+        #expect(given.count { BlankRecord($0.payload) != nil } == 60)
+        #expect(try reader.verify(replaying: [KindRuntime(Counter.self)]).problems == [])
+        reader.close()
+        try file.close()
+
+        let recovery: Recovery
+        (file, recovery) = try JournalFile.opened(folder, options)
+        #expect(recovery.groups[0].shard.tombstones == state.tombstones)
+        while file.wipe.isPending { if try !file.reclaim() { try file.copyWAL(isIdle: true) } }
+        expectNothing(in: folder)
+        #expect(try folder.rows("SELECT count(*) FROM scrubs") == ["0"])
+        reader = try JournalReader(path: file.path, index: file.index)
+        #expect(try reader.verify(replaying: []).problems == [])
+        reader.close()
+        try file.close()
+    }
+
+    @Test func `a refusal after an erasure needs no state`() throws {
+        let folder = Folder()
+        let file = try JournalFile.withGroup(folder)
+        var log = LogMaker()
+        var refusal = EntryRecord.increment("alice", 5)
+        refusal.events = Array("[]".utf8)
+        let entries = log.increments(3) + [log.record(refusal)]
+        var state = checkpoint(entries[3]).1
+        state.scrubs = [scrub("alice", knowsName: true, entries: [1, 2, 3], at: 3)]
+        try file.write(
+            batch { [point = checkpoint(entries[3]).0, state] in
+                $0.append(group1, entries)
+                $0.checkpoint(group1, at: point, state)
+            })
+        let reader = try JournalReader(path: file.path, index: file.index)
+        #expect(try reader.verify(replaying: [KindRuntime(Counter.self)]).problems == [])
+        reader.close()
+        try file.close()
+    }
+
+    @Test func `a replica that is given up leaves the files, and a reader delays that visibly`() throws {
+        let folder = Folder()
+        let file = try JournalFile.withGroup(folder)
+        var log = LogMaker()
+        let entries = log.increments(4)
+        try file.write(batch { $0.append(group1, entries) })
+        let visitor = try Connection(path: file.path, access: .readOnly)
+        let row = try visitor.prepare("SELECT * FROM journal")
+        #expect(try row.step())
+        try file.write(batch { $0.retireGroup(group1) })
+        while try file.reclaim() {}
+        try file.copyWAL(isIdle: true)
+        #expect(file.wipe.isPending && file.wipe.isBlocked)
+        row.reset()
+        while file.wipe.isPending { try file.copyWAL(isIdle: true) }
+        #expect(file.wipe.count == 1)
+        expectNothing(in: folder)
+        visitor.close()
         try file.close()
     }
 

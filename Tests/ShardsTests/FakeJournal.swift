@@ -13,6 +13,7 @@ struct FakeJournal: Equatable {
     var keysForgottenThrough = LogIndex.zero
     var meta: [UInt8] = []
     var work: [UInt64: WorkItem] = [:]
+    var tombstones: [UInt64: TombstoneRow] = [:]
     /// How many loads were answered.
     var loads = 0
 
@@ -34,6 +35,10 @@ struct FakeJournal: Equatable {
         meta = checkpoint.meta
         for id in checkpoint.workRemoved { work[id] = nil }
         for item in checkpoint.work { work[item.id] = try? WorkItem(json: item.json) }
+        for row in checkpoint.tombstones {
+            tombstones[row.entity] = try? TombstoneRow(
+                entity: row.entity, revision: row.revision, index: row.index, requestIDs: row.requestIDs)
+        }
     }
 
     mutating func answer(_ request: LoadRequest) -> LoadResult {
@@ -48,7 +53,7 @@ struct FakeJournal: Equatable {
             index: index, term: term, checksum: checksum,
             sessions: sessions.values.sorted { $0.client < $1.client }, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
-        shard.work = Array(work.values)
+        (shard.work, shard.tombstones) = (Array(work.values), Array(tombstones.values))
         return shard
     }
 
@@ -57,5 +62,6 @@ struct FakeJournal: Equatable {
             && left.entities == right.entities && left.sessions == right.sessions && left.keys == right.keys
             && left.forgottenOpened == right.forgottenOpened && left.work == right.work
             && left.keysForgottenThrough == right.keysForgottenThrough && left.meta == right.meta
+            && left.tombstones == right.tombstones
     }
 }

@@ -151,6 +151,29 @@ struct Leader {
         return try replica.follow(log)
     }
 
+    /// Submits an erasure with the traces that the log has, and logs what it proposes.
+    /// - Returns: nil if it is proposed.
+    @discardableResult
+    mutating func erase(_ name: String, key: String? = nil, floor: UInt32 = FormatVersion.newest) throws -> Failure? {
+        let entity = Array(name.utf8)
+        if let load = replica.machine.loadBeforeRead(of: entity, on: .newest) {
+            try replica.machine.loaded(load, replica.journal.answer(load))
+        }
+        switch replica.machine.submitErasure(
+            of: entity, .init(through: 0, entries: [], keys: [], first: .zero), later: log.entries,
+            key: key.map { Array($0.utf8) }, wall: WallTime(milliseconds: 1), at: .zero,
+            salt: UniqueID(high: 1, low: 2), floor: floor)
+        {
+        case .propose(let keys, let record, _):
+            for payload in keys { log.append(.record, payload) }
+            let entry = log.append(.record, record.payload)
+            replica.machine.proposed(record, at: entry.index, term: entry.term)
+            return nil
+        case .reject(let failure): return failure
+        case let other: throw Unexpected("\(other)")
+        }
+    }
+
     /// Sends a command, commits it and returns the recorded reply.
     mutating func run(
         _ command: CommandRequest, wall: WallTime = WallTime(milliseconds: 1), at instant: Instant? = nil,

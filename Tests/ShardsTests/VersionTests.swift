@@ -135,13 +135,7 @@ private struct FailingBasket: Entity {
 
     @Test func `what is erased is not rebuilt`() throws {
         var leader = try old()
-        let traces = ShardMachine.Traces(through: 3, entries: [2, 3], keys: [], first: LogIndex(1))
-        guard
-            case .propose(let record) = leader.replica.machine.submitErasure(
-                of: Array("b".utf8), traces, later: [], wall: WallTime(milliseconds: 1), at: .zero, salt: .zero)
-        else { throw Unexpected("it cannot be erased") }
-        let entry = leader.log.append(.record, record.payload)
-        leader.replica.machine.proposed(record, at: entry.index, term: entry.term)
+        #expect(try leader.erase("b") == nil)
         try leader.commit()
         try leader.replica.checkpoint()
         try leader.replica.restart(KindRuntime(NewBasket.self))
@@ -151,23 +145,6 @@ private struct FailingBasket: Entity {
         }
         guard leader.replica.machine.beginCheckpoint() != nil else { return }
         #expect(try leader.replica.made().entities.isEmpty)
-    }
-
-    @Test func `an erasure that is repeated before its commit takes one revision`() throws {
-        var leader = try old()
-        let (entity, traces) = (
-            Array("b".utf8), ShardMachine.Traces(through: 3, entries: [2, 3], keys: [], first: LogIndex(1))
-        )
-        for _ in 1...2 {
-            guard
-                case .propose(let record) = leader.replica.machine.submitErasure(
-                    of: entity, traces, later: [], wall: WallTime(milliseconds: 1), at: .zero, salt: .zero)
-            else { throw Unexpected("it cannot be erased") }
-            let entry = leader.log.append(.record, record.payload)
-            leader.replica.machine.proposed(record, at: entry.index, term: entry.term)
-        }
-        try leader.commit()
-        #expect(leader.replica.machine.origin(of: entity) == 3)
     }
 
     @Test func `without events and without an upgrade it is in quarantine, and the reason says what helps`() throws {

@@ -108,7 +108,35 @@ import Testing
         let submission = machine.submitErasure(
             of: entity, .init(through: 0, entries: [], keys: [], first: .zero), later: [], wall: .zero, at: .zero,
             salt: .zero)
-        #expect(submission.code == nil)
+        guard case .propose = submission else { throw Unexpected("\(submission)") }
+    }
+
+    /// Swift calls the two ids equal.
+    @Test(arguments: [["jos\u{e9}", "jose\u{301}"], ["jose\u{301}", "jos\u{e9}"]])
+    mutating func `ids with other bytes have their own timers, and older entries keep their meaning`(ids: [String])
+        throws
+    {
+        var old = leader
+        for id in ids { try run("later", on: id) }
+        _ = try checkpoint(floor: 4)
+        try run("stop", on: ids[1])
+        #expect(leader.replica.machine.allWork.map { Array($0.entity.utf8) } == [Array(ids[0].utf8)])
+
+        for id in ids {
+            var command = WorkTests.command("later")
+            command.entity = Array(id.utf8)
+            guard case .propose(let record) = old.replica.machine.submit(command, wall: .zero, floor: 3) else {
+                throw Unexpected("no timer was set")
+            }
+            old.log.append(.record, record.payload)
+            try old.commit()
+        }
+        #expect(old.replica.machine.allWork.map { Array($0.entity.utf8) } == [Array(ids[1].utf8)])
+    }
+
+    @Test mutating func `messages of ids with other bytes do not wait for each other`() throws {
+        for id in ["jos\u{e9}", "jose\u{301}"] { try run("pay", on: id) }
+        #expect(leader.replica.machine.takeWork(at: .zero, wall: .zero).count == 2)
     }
 
     @Test mutating func `a timer that is retried, or given back, fires again after later ones`() throws {

@@ -11,6 +11,7 @@ struct Disk {
     var after = AfterWrite()
     /// What waits for the batch under way; nil if there is none.
     private(set) var current: AfterWrite?
+    private(set) var batchesDurable: UInt64 = 0
     /// Since when that batch is being written.
     private(set) var writingSince: Instant?
     /// When commit indexes were last written.
@@ -26,6 +27,8 @@ struct Disk {
     /// The node accepts no new commands and wants to lead nothing.
     var isImpaired: Bool { isFull || isStuck }
     var isWriting: Bool { current != nil || !batch.isEmpty }
+    /// Including those that are not durable yet.
+    var batchesGiven: UInt64 { batchesDurable + (current == nil ? 0 : 1) + (batch.isEmpty ? 0 : 1) }
 
     /// Why new entries are refused while it is impaired.
     var failure: RequestFailure { isFull ? .diskFull : .diskStuck }
@@ -51,6 +54,7 @@ struct Disk {
     mutating func completed() -> AfterWrite {
         guard let done = current.take() else { preconditionFailure("no batch is under way") }
         writingSince = nil
+        batchesDurable += 1
         return done
     }
 

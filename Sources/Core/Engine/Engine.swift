@@ -55,6 +55,7 @@ public final class Engine {
     @exclusivity(unchecked) var admission = Admission()
     var forwarded: ForwardedRequests
     var reads = JournalReads()
+    var wipes = Wipes()
     @exclusivity(unchecked) var watches = Watches()
     let crashGuard: CrashGuard
     var quarantine = Quarantine()
@@ -267,6 +268,7 @@ extension Engine {
         divideMemory()
         migrateStates()
         beginCheckpoints()
+        reportWipes()
         trim()
         report()
         coordinate()
@@ -330,7 +332,7 @@ extension Engine {
         }
         for pending in replica.callers.takeQueue(arrivedBefore: oldest) { reject(pending, .noOwner) }
         for answer in replica.callers.takeAnswers(arrivedBefore: oldest) {
-            respond(to: answer.origin, .failed(.unconfirmed))
+            respond(to: answer.origin, .failed(answer.expired))
         }
     }
 }

@@ -325,7 +325,7 @@ extension Engine {
             let failure = settings.broken.contains(.calledNotCommitted) ? RequestFailure.notLeader : .leadershipLost
             for waiter in replica.callers.takeEntries() { respond(to: waiter.origin, .failed(failure)) }
         }
-        for answer in replica.callers.takeAnswers() { respond(to: answer.origin, .failed(.notLeader)) }
+        for answer in replica.callers.takeAnswers() { respond(to: answer.origin, .failed(answer.deposed)) }
         for load in replica.callers.loads { for pending in replica.callers.takeParked(load) { dispatch(pending) } }
     }
 }

@@ -233,25 +233,23 @@ extension Engine {
 
     func settleWork(_ pending: OpenRequest, _ replica: Replica, _ work: UInt64, isDropped: Bool) {
         guard replica.isShard else { return reject(pending, .notLeader) }
-        guard let item = replica.shard!.workItem(work) else {
-            let message = "\(replica.name)-\(work) is not waiting: it is done, or was never there"
-            return reject(pending, RequestFailure(.invalid, .notFound, message))
+        guard !isFenced(replica) else { return enqueue(pending, in: replica) }
+        guard !disk.isImpaired else { return reject(pending, disk.failure) }
+        let settlement: ShardMachine.Settlement = isDropped ? .drop : .retry
+        let payload: [UInt8]
+        do throws(Failure) {
+            payload = try replica.shard!.settlementRecord(
+                settlement, of: work, named: "\(replica.name)-\(work)", wall: time, at: now, salt: salt())
+        } catch {
+            let refusal = Response.failed(RequestFailure(rejection: error))
+            return respondOnceConfirmed(refusal, after: replica.applied, for: pending, in: replica)
         }
-        guard isDropped || item.parked != nil else {
-            let message = "\(replica.name)-\(work) is not parked: it is tried again by itself"
-            return reject(pending, RequestFailure(.invalid, .conflict, message))
-        }
-        let last = replica.raft.lastIndex
-        note(isDropped ? .drop(work) : .retry(work), in: replica)
-        recordNotes()
-        guard replica.raft.lastIndex > last else {
-            // It is recorded as soon as the shard can append entries. Asking again gives the result.
-            return reject(pending, .notLeader)
-        }
+        guard let index = propose(payload, in: replica)?.index else { return reject(pending, .moving) }
+        replica.shard!.settled(work, settlement)
         notice(
             isDropped
                 ? "an operator dropped a message, timer or effect" : "an operator retried a message, timer or effect",
             group: replica.group)
-        respondOnceConfirmed(.document(Array("{}".utf8)), after: replica.raft.lastIndex, for: pending, in: replica)
+        respondOnceCommitted(.document(Array("{}".utf8)), at: index, for: pending, in: replica)
     }
 }

@@ -26,11 +26,16 @@ package enum Action: Hashable, Sendable {
     /// The shard was restored into the cluster whose id has this hash: skips numbers that were used after the backup.
     case lineage(UInt64)
     /// Erases an entity.
-    case erase(Erasure)
+    indirect case erase(Erasure)
+    /// Further `Erasure.keys` for the next erasure, if they do not fit its entry. From format 4 on.
+    case erasedKeys(KeyHashes)
     /// The replicas have different states of an entity: requests for it are refused.
     case quarantine(String)
     /// Ends a quarantine.
     case release(String)
+    /// The entry's timers are found by the bytes of their ids and names. From format 4 on, it is the last action of
+    /// every entry that sets or cancels a timer. In older ones, texts that Swift calls equal name the same timer.
+    case compareBytes
 }
 
 /// What is kept forever about an erased entity: a keyed hash of its id, the erasure's revision, so that a new entity of
@@ -43,14 +48,17 @@ package struct Erasure: Codable, Hashable, Sendable {
     package var pepper: UniqueID
     /// The erasure's revision, one more than the last event's. Release 0.2.0 writes the last event's.
     package var revision: UInt64
-    /// The entity's entries in the shard's log, ascending, each as the difference to the one before.
+    /// The entity's entries in the shard's log from `first` on, and older ones whose answers a session still has.
+    /// Ascending, each as the difference to the one before.
     package var entries: [UInt64]
     /// Hashes of the idempotency keys that were used for it, so that a retry of an erased command is not executed
     /// again.
     package var keys: [UInt64]
-    /// The oldest entry that the owner had. A replica with older ones looks for the entity's there itself. Nil for the
-    /// log's first.
+    /// Each replica looks for the entity's entries before this one itself: the owner had trimmed them, or they are too
+    /// many to list. Nil if all are listed.
     package var first: UInt64?
+    /// The hash of the erasure's own idempotency key. From format 4 on.
+    package var request: UInt64?
 
     package init(
         entity: UInt64, pepper: UniqueID, revision: UInt64, entries: [UInt64], keys: [UInt64], first: UInt64? = nil
@@ -74,6 +82,29 @@ package struct Erasure: Codable, Hashable, Sendable {
     /// The hash of an entity's idempotency key.
     package static func hash(_ entity: [UInt8], key: [UInt8], _ pepper: UniqueID) -> UInt64 {
         Checksum.xxh64(key, seed: hash(entity, pepper))
+    }
+}
+
+/// Hashes of idempotency keys. As JSON one text in base64url, which is half as long as a list of numbers.
+package struct KeyHashes: Codable, Hashable, Sendable {
+    package var hashes: [UInt64]
+
+    package init(_ hashes: [UInt64] = []) { self.hashes = hashes }
+
+    package init(from decoder: any Decoder) throws {
+        guard let bytes = Base64URL.decode(try decoder.singleValueContainer().decode(String.self)) else {
+            throw MalformedBytes("the hashes of keys are not in base64url")
+        }
+        var reader = ByteReader(bytes)
+        hashes = []
+        while !reader.isAtEnd { hashes.append(try reader.read()) }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var writer = ByteWriter(reserving: 8 * hashes.count)
+        for hash in hashes { writer.write(hash) }
+        var container = encoder.singleValueContainer()
+        try container.encode(Base64URL.encode(writer.bytes))
     }
 }
 
@@ -171,7 +202,8 @@ package struct Parked: Codable, Hashable, Sendable {
 
 extension Action: Codable {
     private enum Key: String, CodingKey {
-        case tell, timer, cancel, perform, done, park, retry, drop, lineage, erase, quarantine, release
+        case tell, timer, cancel, perform, done, park, retry, drop, lineage, erase, erasedKeys, quarantine, release
+        case compareBytes
     }
 
     package init(from decoder: any Decoder) throws {
@@ -193,6 +225,8 @@ extension Action: Codable {
             case .drop: .drop(try values.decode(UInt64.self, forKey: key))
             case .lineage: .lineage(try values.decode(UInt64.self, forKey: key))
             case .erase: .erase(try values.decode(Erasure.self, forKey: key))
+            case .erasedKeys: .erasedKeys(try values.decode(KeyHashes.self, forKey: key))
+            case .compareBytes: .compareBytes
             case .quarantine: .quarantine(try values.decode(String.self, forKey: key))
             case .release: .release(try values.decode(String.self, forKey: key))
             }
@@ -211,6 +245,8 @@ extension Action: Codable {
         case .drop(let number): try values.encode(number, forKey: .drop)
         case .lineage(let number): try values.encode(number, forKey: .lineage)
         case .erase(let erasure): try values.encode(erasure, forKey: .erase)
+        case .erasedKeys(let keys): try values.encode(keys, forKey: .erasedKeys)
+        case .compareBytes: try values.encode(true, forKey: .compareBytes)
         case .quarantine(let entity): try values.encode(entity, forKey: .quarantine)
         case .release(let entity): try values.encode(entity, forKey: .release)
         }
@@ -250,6 +286,7 @@ extension Action {
             case "timer": .timer(try TimerOrder(json: value))
             case "cancel": .cancel(try value.string())
             case "perform": .perform(try EffectOrder(json: value))
+            case "compareBytes": .compareBytes
             default: try json.value()
             }
     }
@@ -279,6 +316,8 @@ extension Action {
         case .drop(let number): json.member("drop", number)
         case .lineage(let hash): json.member("lineage", hash)
         case .erase(let erasure): json.member("erase", erasure)
+        case .erasedKeys(let keys): json.member("erasedKeys", keys)
+        case .compareBytes: json.member("compareBytes", true)
         case .quarantine(let entity): json.member("quarantine", entity)
         case .release(let entity): json.member("release", entity)
         }

@@ -1,3 +1,5 @@
+import HoldfastPrimitives
+
 /// Why a command or query was not answered, other than a refusal by its entity.
 ///
 /// A struct with static codes, so that a new code does not break a `switch`.
@@ -88,4 +90,14 @@ extension Failure.Code {
     public static let timedOut = Self("timed-out")
     /// The reply or refusal cannot be read as the type that the caller expects.
     public static let unreadableReply = Self("unreadable-reply")
+}
+
+extension Failure {
+    package static func tooLongToErase(floor: UInt32) -> Failure {
+        let advice =
+            floor < FormatVersion.fourth
+            ? "Upgrade all nodes, run `holdfast cluster finalize`, and erase it again"
+            : "Erase it again after the shard's next checkpoint"
+        return Failure(.tooLarge, "the entity's history does not fit one erasure; nothing was erased. " + advice)
+    }
 }

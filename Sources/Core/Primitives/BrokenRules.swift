@@ -92,6 +92,10 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let acknowledgeEarly = BrokenRules(69)
     package static let sendAllAtOnce = BrokenRules(70)
 
+    // Erasures.
+    package static let eraseDespiteProposals = BrokenRules(71)
+    package static let eraseAgain = BrokenRules(72)
+
     // Versions of a kind's code.
     package static let useForeignState = BrokenRules(74)
     package static let serveAnyVersion = BrokenRules(75)

@@ -243,3 +243,8 @@ public enum Base64URL {
         }
     }
 }
+
+extension String {
+    /// Entity ids are compared this way. `==` also accepts other code points for the same characters.
+    package func hasSameBytes(as other: String) -> Bool { self == other && utf8.elementsEqual(other.utf8) }
+}

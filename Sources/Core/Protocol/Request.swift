@@ -214,6 +214,20 @@ extension Request {
         }
     }
 
+    /// Whether it may change something. Then an attempt without an answer leaves the outcome unknown.
+    package var mayChange: Bool {
+        switch self {
+        case .command, .cluster(.directory): true
+        case .query, .history, .cluster: false
+        case .shard(let question):
+            switch question.topic {
+            case .settle, .erase: true
+            case .activate(_, let isDryRun): !isDryRun
+            case .entities, .events, .work, .code, .traces, .erasure, .erasures, .mark: false
+            }
+        }
+    }
+
     /// The entity that the request concerns, if it is only one.
     public var subject: (kind: String, entity: [UInt8])? {
         switch self {

@@ -292,9 +292,9 @@ extension Request {
             inquiry.includesOrder = false
             return .cluster(.replica(inquiry))
         }
-        guard version < FormatVersion.third else { return self }
-        guard case .shard(var question) = self else { return traced(by: nil) }
-        question.workFilter = nil
+        guard case .shard(var question) = self else { return version < FormatVersion.third ? traced(by: nil) : self }
+        question.requestKey = nil
+        if version < FormatVersion.third { question.workFilter = nil }
         return .shard(question)
     }
 }

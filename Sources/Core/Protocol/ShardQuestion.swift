@@ -12,6 +12,8 @@ public struct ShardQuestion: Hashable, Sendable {
     public var consistency: ReadConsistency
     /// Narrows `.work`, from wire version 3 on.
     package var workFilter: WorkFilter?
+    /// The idempotency key of `.erase`, from wire version 4 on.
+    package var requestKey: [UInt8]?
 
     public enum Topic: Hashable, Sendable {
         /// Entities, as an `EntityPage`.
@@ -24,9 +26,11 @@ public struct ShardQuestion: Hashable, Sendable {
         case settle(work: UInt64, isDropped: Bool)
         /// The serving version of the kind's code, as a `ShardCode`.
         case code
-        /// The entries that concern an entity, as `ShardMachine.Traces`.
+        /// The first step of an erasure: the shard's position, as `ShardMachine.Traces`. Below format floor 4 they
+        /// also list the entity's entries, as owners of release 0.3 do not look for them.
         case traces(of: [UInt8])
-        /// Erases an entity with these traces. Answered with an `ErasureReceipt` once that is committed.
+        /// Erases an entity, unless that has happened since these traces were read. Answered with an `ErasureReceipt`
+        /// once it is committed.
         case erase([UInt8], traces: [UInt8])
         /// The progress of the erasure in this entry, as an `ErasureProgress`.
         case erasure(at: LogIndex)
@@ -178,6 +182,10 @@ extension ByteWriter {
         writeShort(question.kind)
         write(question.shard)
         write(question.consistency)
+        if let key = question.requestKey {
+            write(UInt8(13))
+            writeShort(key)
+        }
         if let filter = question.workFilter {
             write(UInt8(12))
             filter.write(to: &self)
@@ -242,11 +250,13 @@ extension ByteReader {
     mutating func readShardQuestion() throws(MalformedBytes) -> ShardQuestion {
         let (kind, shard) = (try readShortString(), try read(UInt32.self))
         let consistency = try readConsistency()
-        let tag = try read(UInt8.self)
+        var tag = try read(UInt8.self)
+        let key = tag == 13 ? try readShort() : nil
+        if key != nil { tag = try read() }
         let filter = tag == 12 ? try WorkFilter(from: &self) : nil
         let topic = try readTopic(filter == nil ? tag : try read())
         var question = ShardQuestion(kind: kind, shard: shard, topic: topic, consistency: consistency)
-        question.workFilter = filter
+        (question.workFilter, question.requestKey) = (filter, key)
         return question
     }
 

@@ -15,13 +15,13 @@ extension ShardMachine {
     {
         precondition(entry.index == applied.next, "entry \(entry.index) to be applied after \(applied)")
         var result: Applied?
+        appliedTerm = entry.term
         if entry.type == .record {
             result = try applyRecord(entry, beforeEvents)
         } else if !settings.broken.contains(.reuseLostWorkNumbers) {
             work.begin(epoch: entry.term.epoch)
         }
         applied = entry.index
-        appliedTerm = entry.term
         appliedChecksum = entry.checksum
         return result
     }
@@ -142,7 +142,7 @@ extension ShardMachine {
         clock.follow(age: age, now: recordedAt)
         guard let age else { return }
         keys.advance(to: age)
-        if !tombstones.isEmpty { tombstones.forgetKeys(through: keys.forgottenThrough) }
+        tombstones.forgetKeys(through: keys.forgottenThrough)
     }
 
     /// Adds a slot for an entity that is not in memory. Its earlier events stay in the journal until they are needed.

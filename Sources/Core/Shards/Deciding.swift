@@ -213,7 +213,7 @@ extension ShardMachine {
             index > applied && index > (proposals.queue.last?.index ?? .zero),
             "entry \(index) proposed after \(proposals.queue.last?.index ?? applied)")
         let position = record.proposal.position
-        noteProposed(record.proposal.actions, of: entities.slots[position].id)
+        noteProposed(record.proposal.actions, of: entities.slots[position].id, at: index, term: term)
         entities.slots[position].proposals += 1
         entities.slots[position].lastProposal = index
         if let value = record.proposal.value {

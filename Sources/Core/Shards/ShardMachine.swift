@@ -41,6 +41,10 @@ public struct ShardMachine: Sendable {
     package internal(set) var isWorking = false
     /// Work items that uncommitted proposals complete.
     var completing: Set<UInt64> = []
+    /// Work items that an operator drops or retries in an uncommitted entry.
+    var settling: [UInt64: Settlement] = [:]
+    /// Uncommitted erasures, by entity.
+    var proposedErasures: [[UInt8]: (erasure: Erasure, entry: ErasureEntry)] = [:]
     /// Timers that uncommitted proposals set or cancel, and how often: their current versions must not fire.
     var changingTimers: [TimerKey: Int] = [:]
     /// Actions to record that concern no entity.
@@ -108,7 +112,7 @@ public struct ShardMachine: Sendable {
         work = parsed.work
         version = meta.version
         quarantines = meta.quarantines
-        tombstones = meta.tombstones
+        tombstones = parsed.tombstones
         clock = ShardClock(age: meta.age, now: meta.now)
         forms = meta.forms
         compareCode()
@@ -156,6 +160,8 @@ public struct ShardMachine: Sendable {
         pepper = nil
         notes = []
         completing = []
+        settling = [:]
+        proposedErasures = [:]
         changingTimers = [:]
         if settings.broken.contains(.keepLostProposals) { return }
         // Each slot once: settling one may evict another that was settled before it.

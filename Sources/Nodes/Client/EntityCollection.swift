@@ -126,8 +126,9 @@ public struct EntityReference<E: Entity>: Sendable {
     ///
     /// On return the erasure is committed. Each node removes the data from its journal within a second, or when it is
     /// back. Earlier backups keep it.
-    /// - Returns: the entity's last revision.
-    /// - Throws: `.notFound` if it does not exist; `.overloaded` while it has undelivered messages.
+    /// - Returns: the erasure's revision, one more than the last event's.
+    /// - Throws: `.notFound` if it does not exist; `.overloaded` while it has undelivered messages; `outcome-unknown` if
+    ///   it may have been erased.
     @discardableResult
     public func erase() async throws(Failure) -> UInt64 {
         let questions = try await channel.questions(about: E.kind, timeout: timeout)

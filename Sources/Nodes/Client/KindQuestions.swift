@@ -68,14 +68,22 @@ package struct KindQuestions: Sendable {
         shard: ShardID, work: ShardWork
     )] {
         let home = ShardID(kind: kind, number: try EntityID(entity).shard(of: shards))
-        var found = try await ShardWork.list(in: home, .timers(of: entity), ask: ask).map { (shard: home, work: $0) }
-        guard let name else { return found }
-        guard let position = found.firstIndex(where: { $0.work.name == name }) else {
-            throw Failure(.notFound, "\(kind)/\(entity) has no timer “\(name)”")
+        while true {
+            var found = try await ShardWork.list(in: home, .timers(of: entity), ask: ask).map {
+                (shard: home, work: $0)
+            }
+            guard let name else { return found }
+            guard let position = found.firstIndex(where: { $0.work.name?.hasSameBytes(as: name) == true }) else {
+                throw Failure(.notFound, "\(kind)/\(entity) has no timer “\(name)”")
+            }
+            do throws(Failure) {
+                try await settleWork(in: home.number, found.remove(at: position).work.number, isDropped: true)
+                return found
+            } catch {
+                // It has fired meanwhile, and may be set again under another number.
+                guard error.code == .notFound, !Task.isCancelled else { throw error }
+            }
         }
-        let timer = found.remove(at: position)
-        try await settleWork(in: timer.shard.number, timer.work.number, isDropped: true)
-        return found
     }
 
     /// The code version that serves each shard, or why it is unknown.
@@ -167,20 +175,27 @@ extension KindQuestions {
     ///
     /// - Returns: the shard, and the entry with the erasure. Afterwards the entity has no state and no events, and its
     ///   revisions continue.
+    /// - Parameter key: an erasure that is repeated under it has the first one's result. From format floor 4 on.
     /// - Throws: `.notFound` if the entity does not exist.
-    package func erase(_ entity: String) async throws(Failure) -> (shard: ShardID, receipt: ErasureReceipt) {
+    package func erase(_ entity: String, key: String? = nil) async throws(Failure) -> (
+        shard: ShardID, receipt: ErasureReceipt
+    ) {
         let id = try EntityID(entity)
         let home = id.shard(of: shards)
+        if let key { _ = try RequestID(key: key) }
         while true {
-            let traces = try await response(home, .traces(of: id.bytes)).body()
+            let traces = await response(home, .traces(of: id.bytes))
+            // Only below format floor 4 do they list anything.
+            if case .failed(let failed) = traces, failed.failure.code == .tooLarge {
+                throw .tooLongToErase(floor: FormatVersion.third)
+            }
+            var question = ShardQuestion(
+                kind: kind, shard: UInt32(home), topic: .erase(id.bytes, traces: try traces.body()))
+            question.requestKey = key.map { Array($0.utf8) }
             do throws(Failure) {
-                return (
-                    ShardID(kind: kind, number: home),
-                    try await response(home, .erase(id.bytes, traces: traces)).decoded()
-                )
+                return (ShardID(kind: kind, number: home), try await ask(.shard(question)).decoded())
             } catch {
-                // The shard has had so many new entries meanwhile that its owner cannot tell whether the traces are
-                // complete.
+                // An owner of release 0.3 has had so many new entries meanwhile that it cannot complete the traces.
                 guard error.code == .conflict, !Task.isCancelled else { throw error }
             }
         }

@@ -29,6 +29,14 @@ package struct Restoration {
         package var clockAhead: Int?
         /// With `--erasures`: how many entities were omitted.
         package var erased: Int?
+        /// With `--erasures`: listed entities that are restored all the same.
+        package var notErased: [NotErased]?
+
+        package struct NotErased: Encodable {
+            package var kind: String
+            package var id: String
+            package var reason: String
+        }
     }
 
     private let source: JournalReader
@@ -113,27 +121,47 @@ package struct Restoration {
         summary.shards += 1
         guard let replica = replicas[shard.name] else { return try file.write(batch) }
         var log = NewLog()
-        let list = erasures?.shards.first { $0.shard == replica.shard }
-        var eraser = LogEraser(list?.erased ?? [], pepper: list?.pepper)
         // A log that does not begin with entry 1 needs its checkpoint.
         var checkpoint = try source.checkpoint(of: replica.group)
+        var eraser = try eraser(
+            of: replica, kind: shard.kind, from: replica.firstIndex > LogIndex(1) ? checkpoint : nil)
         if replica.firstIndex > LogIndex(1) {
             guard var start = checkpoint else {
                 throw OperationFailure.corrupt(
                     "\(replica.shard) was trimmed, and its checkpoint is missing. Try another backup.")
             }
-            eraser.strip(&start.state)
+            try eraser.strip(&start.state)
             batch.startLog(shard.group, after: log.begin(after: start))
             checkpoint = nil
         }
         try file.write(batch)
         try copy(replica, to: shard.group, &log, checkpoint, &eraser, file, progress)
-        // Data that was erased after the restore point is missing before it, too, and cannot be restored.
-        try source.forEachBatch(of: replica, from: log.next) { entries in
-            for entry in entries { eraser.leaveOut(entry) }
-        }
         try append(eraser.records(), to: shard.group, &log, file)
         if eraser.count > 0 { summary.erased? += eraser.count }
+    }
+
+    /// Reads a shard's log once, to learn which entities are erased.
+    /// - Parameter start: the checkpoint with which a trimmed log begins.
+    private mutating func eraser(of replica: ShardStatus, kind: String, from start: WholeCheckpoint?) throws
+        -> LogEraser
+    {
+        let list = erasures?.shards.first { $0.shard == replica.shard }
+        var eraser = LogEraser(list?.erased ?? [], pepper: list?.pepper)
+        if let start { try eraser.survey(start.state) }
+        let end = points[replica.group]?.through ?? replica.lastIndex
+        try source.forEachBatch(of: replica, from: start?.point.index.next ?? LogIndex(1)) { entries in
+            for entry in entries { eraser.survey(entry, isCopied: entry.index <= end) }
+        }
+        for (entity, obstacle) in eraser.kept {
+            let reason =
+                switch obstacle {
+                case .laterEvents: "it has events after the listed erasure, which is from another history"
+                case .messagesUnderWay: "it has messages on their way, which would be lost"
+                }
+            let kept = Summary.NotErased(kind: kind, id: String(decoding: entity, as: UTF8.self), reason: reason)
+            summary.notErased = (summary.notErased ?? []) + [kept]
+        }
+        return eraser
     }
 
     private func append(_ records: [[UInt8]], to group: GroupID, _ log: inout NewLog, _ file: JournalFile) throws {
@@ -156,7 +184,7 @@ package struct Restoration {
             for entry in read {
                 entries.append(log.append(term: entry.term, entry.type, eraser.pass(entry)))
                 // A checkpoint with erased entities is not written: the node makes its own when it starts.
-                if let checkpoint, checkpoint.point.index == entry.index, eraser.count == 0 {
+                if let checkpoint, checkpoint.point.index == entry.index, !eraser.hasChanged {
                     due = log.rebased(checkpoint)
                 }
             }

@@ -228,6 +228,8 @@ public struct JournalOptions: Sendable {
     public var commitDelayMilliseconds: Int64 = 500
     /// Rows between two flushes of the index of positions. Recovery scans at most this many.
     public var rowsPerFlush = 32_768
+    /// The entries from before the checkpoint that an erasure lists, and those that one transaction overwrites besides.
+    package var (listedEntriesMax, scrubRowsMax) = (ShardMachine.Traces.listedMax, 4_096)
     /// The UUID of a new file; random if nil.
     public var fileID: UniqueID?
     /// Identifies the process that opens the file; stored with each start (`FileIdentity.starts`).
@@ -250,6 +252,7 @@ public struct JournalHealth: Hashable, Sendable {
     public var isBlocked = false
     /// A long read keeps the WAL from being reset.
     public var isWALHeld = false
+    package var wipe = WipeState()
     /// Set when the journal has stopped permanently.
     public var failure: JournalError?
 

@@ -22,6 +22,8 @@ final class Writer: @unchecked Sendable {
     private let file: JournalFile
     private var healthCheckedAt: Int64 = .min
     private var isReportedFailed = false
+    /// As in `lastHealth`.
+    private var wipe = WipeState()
     /// Why batches wait: a full disk, or another process's lock.
     private var stall: JournalError?
     /// When a long read last kept the WAL from starting over; nil if no warning is active.
@@ -69,6 +71,8 @@ final class Writer: @unchecked Sendable {
         guard !due.isEmpty else { return }
         let result = Result { () throws(JournalError) in try write(due.map(\.batch)) }
         if case .failure(let error) = result { report(error) }
+        // Before the completions, as the engine must not take an earlier state for one that includes these batches.
+        publishWipe()
         for waiting in due { hop { [completion = waiting.completion] in completion(result) } }
         if case .success = result { maintain { () throws(JournalError) in try file.copyWAL(isIdle: false) } }
     }
@@ -109,6 +113,7 @@ final class Writer: @unchecked Sendable {
     private func refreshHealth() {
         healthCheckedAt = monotonicMilliseconds()
         var health = file.health
+        wipe = health.wipe
         health.isBlocked = stall?.code == .blocked
         if stall?.code == .full { health.isFull = true }
         logLongRead(health)
@@ -156,11 +161,19 @@ final class Writer: @unchecked Sendable {
         maintain { () throws(JournalError) in try file.copyWAL(isIdle: true) }
         var hasMore = false
         maintain { () throws(JournalError) in hasMore = try file.reclaim() }
-        return hasMore ? 0 : JournalFile.watchMilliseconds
+        // An erasure's caller may be waiting for the wipe.
+        return hasMore ? 0 : wipe.isPending ? JournalFile.wipePauseMilliseconds : JournalFile.watchMilliseconds
     }
 
     private func maintain(_ work: () throws(JournalError) -> Void) {
         do throws(JournalError) { try work() } catch { report(error) }
+        publishWipe()
+    }
+
+    private func publishWipe() {
+        guard file.wipe != wipe else { return }
+        wipe = file.wipe
+        lastHealth.withLock { [wipe] in $0.wipe = wipe }
     }
 
     /// Returns why some of the data may not be on the disk; nil if all of it is.

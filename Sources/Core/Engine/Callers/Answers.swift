@@ -25,8 +25,21 @@ extension Engine {
             }
             origin.bytes += bytes
         }
-        let answer = UnconfirmedAnswer(
-            after: after, term: replica.raft.term, content: content, origin: origin, arrived: pending.arrived)
+        confirm(
+            UnconfirmedAnswer(
+                after: after, term: replica.raft.term, content: content, origin: origin, arrived: pending.arrived),
+            in: replica)
+    }
+
+    /// Answers an operator's request once the entry with its change is committed. Until then its outcome is unknown.
+    func respondOnceCommitted(_ response: Response, at index: LogIndex, for pending: OpenRequest, in replica: Replica) {
+        confirm(
+            UnconfirmedAnswer(
+                after: index, term: replica.raft.term, content: .response(response), origin: pending.origin,
+                arrived: pending.arrived, isChange: !settings.broken.contains(.calledNotCommitted)), in: replica)
+    }
+
+    private func confirm(_ answer: UnconfirmedAnswer, in replica: Replica) {
         if replica.callers.joinRound(answer) { return }
         let token = replica.callers.beginRound(answer)
         replica.raft.read(token: token, into: &replica.outputs)
@@ -39,7 +52,7 @@ extension Engine {
             if outcome.isConfirmed {
                 replica.callers.confirm(answers)
             } else {
-                for answer in answers { respond(to: answer.origin, .failed(.notLeader)) }
+                for answer in answers { respond(to: answer.origin, .failed(answer.deposed)) }
             }
         }
         releaseConfirmed(replica)
@@ -52,7 +65,7 @@ extension Engine {
         var waiting: [UnconfirmedAnswer] = []
         for answer in replica.callers.takeConfirmed() {
             guard answer.term == term else {
-                respond(to: answer.origin, .failed(.notLeader))
+                respond(to: answer.origin, .failed(answer.deposed))
                 continue
             }
             guard answer.after <= applied else {

@@ -16,6 +16,10 @@ extension RequestFailure {
         "the shard's owner changed while the command was being replicated; it may have taken effect. "
             + "Send it again with the same request id to find out.")
 
+    static func changeInDoubt(_ code: Failure.Code, _ reason: String) -> RequestFailure {
+        RequestFailure(.unknown, code, "\(reason); the change may yet take effect.")
+    }
+
     static let notLeader = RequestFailure(
         .notCommitted, .ownerChanged,
         "the shard's owner changed before the answer was confirmed; nothing happened. Send it again.",

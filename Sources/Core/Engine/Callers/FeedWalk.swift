@@ -148,7 +148,8 @@ extension FeedEvent {
         guard let record = try? EntryRecord(encoded: entry.payload) else { return [] }
         return record.erasures.compactMap { erasure in
             let notice = ErasureNotice(
-                entity: String(erasure.entity, radix: 16), pepper: erasure.pepper, entries: erasure.indexes)
+                entity: String(erasure.entity, radix: 16), pepper: erasure.pepper, entries: erasure.indexes,
+                unlistedBefore: erasure.first.map { LogIndex($0) })
             return try? JSON.encode([erased: notice])
         }
     }
@@ -161,6 +162,8 @@ public struct ErasureNotice: Codable, Hashable, Sendable {
     public var pepper: UniqueID
     /// In the shard's log: the `index` of the entity's events.
     public var entries: [LogIndex]
+    /// Earlier entries may be the entity's without being listed, as they are trimmed or too many.
+    public var unlistedBefore: LogIndex?
 
     /// Whether the erased entity had this id.
     public func isOf(_ id: String) -> Bool { String(Erasure.hash(Array(id.utf8), pepper), radix: 16) == entity }

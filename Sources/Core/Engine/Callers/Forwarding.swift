@@ -92,7 +92,7 @@ struct Forwarded {
     var isCommand: Bool {
         switch request {
         case .command, .cluster: true
-        case .query, .history, .shard: false
+        case .query, .history, .shard: request.mayChange
         }
     }
 

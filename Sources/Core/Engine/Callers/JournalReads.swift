@@ -16,7 +16,7 @@ public struct JournalRead: Sendable {
     public enum Subject: Sendable {
         case history(EntityHistory)
         case feed(EventSelection)
-        /// The entries that an erasure of this entity must overwrite.
+        /// The entries that an erasure of this entity must overwrite. Answered with `Engine.tracesRead`.
         case traces(of: [UInt8])
         /// With the entities that changed since the newest checkpoint, and those whose states are not shown.
         case list(EntitySelection, changed: [EntityRow], quarantined: Set<[UInt8]>)
@@ -32,6 +32,8 @@ public struct JournalRead: Sendable {
 struct JournalReads {
     private var byToken: [UInt64: OpenRead] = [:]
     private var next: UInt64 = 1
+    /// The reads that erasures wait for.
+    var searches: [UInt64: ErasureSearch] = [:]
 
     var isEmpty: Bool { byToken.isEmpty }
     var all: some Collection<OpenRead> { byToken.values }
@@ -46,7 +48,10 @@ struct JournalReads {
     func contains(_ token: UInt64) -> Bool { byToken[token] != nil }
 
     /// Nil if the caller has given up.
-    mutating func end(_ token: UInt64) -> OpenRead? { byToken.removeValue(forKey: token) }
+    mutating func end(_ token: UInt64) -> OpenRead? {
+        searches[token] = nil
+        return byToken.removeValue(forKey: token)
+    }
 
     func tokens(where isWanted: (OpenRead) -> Bool) -> [UInt64] {
         byToken.compactMap { isWanted($0.value) ? $0.key : nil }.sorted()
@@ -69,7 +74,9 @@ struct Watches {
 }
 
 extension Engine {
-    func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin) {
+    /// - Returns: the read's token.
+    @discardableResult
+    func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin) -> UInt64 {
         let (isInquiry, needsLog) =
             switch subject {
             case .history, .feed, .traces: (false, true)
@@ -81,6 +88,7 @@ extension Engine {
             subject: subject, through: replica.applied, form: form(of: replica))
         // The entries through `applied` are on disk, in the batch under way, or in the next one.
         if !needsLog || !disk.onceDurable({ $0.reads.append(read) }) { outputs.reads.append(read) }
+        return read.token
     }
 
     func load(_ history: EntityHistory, for origin: Origin, from replica: Replica) {

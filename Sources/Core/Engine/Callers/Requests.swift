@@ -97,6 +97,7 @@ extension Engine {
             switch replica.raft.propose(.record, record.payload, into: &replica.outputs) {
             case .appended(let index, let term):
                 replica.shard!.proposed(record, at: index, term: term)
+                if !reads.searches.isEmpty { noteForErasures(index, of: command.entity, in: replica) }
                 replica.callers.wait(forEntry: index, term, pending)
                 if let traces, let commit = traces.startUntilAnswer("commit", of: pending) {
                     disk.after.spans.append(traces.start("flush", commit))

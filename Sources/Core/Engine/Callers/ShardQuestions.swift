@@ -22,12 +22,15 @@ extension Engine {
         switch question.topic {
         case .entities(let selection):
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
+        case .traces where formatFloor >= FormatVersion.fourth:
+            let position = ShardMachine.Traces(through: replica.applied.rawValue, entries: [], keys: [], first: .zero)
+            return respondOnceConfirmed(.json(position), after: replica.applied, for: pending, in: replica)
         case .events, .traces: break
         case .work(let after, let isParkedOnly):
             return listWork(pending, replica, question.workFilter, after: after, isParkedOnly: isParkedOnly)
         case .settle(let work, let isDropped): return settleWork(pending, replica, work, isDropped: isDropped)
         case .code: return answerVersions(pending, replica)
-        case .erase(let entity, let traces): return erase(entity, traces, pending, replica)
+        case .erase(let entity, let traces): return erase(entity, traces, key: question.requestKey, pending, replica)
         case .erasure(let index): return answerErasureProgress(index, pending, replica)
         case .activate(let version, let isDryRun): return activate(version, isDryRun: isDryRun, pending, replica)
         case .mark: return answerComparisonPoint(pending, replica)
@@ -79,65 +82,5 @@ extension Engine {
             }
             read(.feed(selection), of: replica, for: origin)
         }
-    }
-}
-
-/// Erases entities, and reports which replicas have removed them from their journals.
-extension Engine {
-    func erase(_ entity: [UInt8], _ traces: [UInt8], _ pending: OpenRequest, _ replica: Replica) {
-        guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        guard !disk.isImpaired else { return reject(pending, disk.failure) }
-        guard let traces = try? JSON.decode(ShardMachine.Traces.self, from: traces) else {
-            return reject(pending, .malformed("the traces of the entity cannot be read"))
-        }
-        let (through, last) = (LogIndex(traces.through), replica.raft.lastIndex)
-        // Later events must still be in memory; otherwise the caller asks for the traces again.
-        guard through <= last, replica.raft.snapshotPoint(at: through) != nil else {
-            let message =
-                "the shard has gone on too far since the entity's traces were looked up; nothing was erased: look them up again"
-            return reject(pending, RequestFailure(.invalid, .conflict, message))
-        }
-        let later = through < last ? replica.raft.entries(from: through.next, through: last) : []
-        switch replica.shard!.submitErasure(of: entity, traces, later: later, wall: time, at: now, salt: salt()) {
-        case .propose(let record):
-            guard let (index, term) = propose(record.payload, in: replica) else {
-                return reject(pending, .moving)
-            }
-            replica.shard!.proposed(record, at: index, term: term)
-            notice("erases an entity", group: replica.group)
-            let receipt = ErasureReceipt(index: index, term: term, revision: replica.shard!.newestRevision(of: entity))
-            respondOnceConfirmed(.json(receipt), after: index, for: pending, in: replica)
-        case .done(let earlier):
-            let receipt = ErasureReceipt(index: earlier.index, term: earlier.term, revision: earlier.revision)
-            respondOnceConfirmed(.json(receipt), after: replica.applied, for: pending, in: replica)
-        case .needs(let load): park(pending, load, replica)
-        case .reject(let failure): reject(pending, RequestFailure(rejection: failure))
-        case .answer, .attach, .mustBeTried: reject(pending, .moving)
-        }
-    }
-
-    /// A member that has a checkpoint behind the erasure has removed everything before it from its journal.
-    func answerErasureProgress(_ index: LogIndex, _ pending: OpenRequest, _ replica: Replica) {
-        var progress = ErasureProgress(clean: [], pending: [])
-        for member in replica.raft.configuration.members {
-            if replica.checkpoints.written(on: member, seenFrom: node) >= index {
-                progress.clean.append(member)
-            } else {
-                let isHere = member == node || isFit(member)
-                progress.pending.append(
-                    ErasureProgress.PendingNode(
-                        node: member, reason: isHere ? "it has not wiped its journal yet" : "it cannot be reached"))
-            }
-        }
-        respondOnceConfirmed(.json(progress), after: replica.applied, for: pending, in: replica)
-    }
-
-    /// The caller asks for events from before the erasure.
-    func erased(_ history: EntityHistory, _ replica: Replica) -> RequestFailure? {
-        guard let origin = replica.shard?.origin(of: history.entity), history.after < origin else { return nil }
-        return RequestFailure(
-            .invalid, .erased,
-            "the entity was erased at revision \(origin), and what it was before is gone, on purpose; ask for events after revision \(origin)"
-        )
     }
 }

@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastShards
@@ -168,6 +169,14 @@ struct UnconfirmedAnswer {
     var content: Content
     var origin: Origin
     var arrived: Instant
+    /// Whether it reports a change that is in the log, such as an erasure, and may commit even if no answer is sent.
+    var isChange = false
+
+    /// The answer if this node no longer leads, and if the time is over.
+    var deposed: RequestFailure { isChange ? .changeInDoubt(.ownerChanged, "the shard's owner changed") : .notLeader }
+    var expired: RequestFailure {
+        isChange ? .changeInDoubt(.timedOut, "a majority of the shard's replicas did not answer in time") : .unconfirmed
+    }
 
     enum Content {
         case response(Response)

@@ -17,6 +17,9 @@ enum ControlMessage: Codable {
     case problems(found: [Problem])
     /// The sender's zone, if it has one.
     case zone(own: Zone?)
+    /// A shard's owner asks whether the entity that an entry erased has left the receiver's files.
+    case wipeWanted(group: GroupID, index: LogIndex)
+    case wipe(report: WipeReport)
 }
 
 /// A message from one node's engine to another's, in a binary layout. A frame has several.

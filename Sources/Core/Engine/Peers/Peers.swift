@@ -302,6 +302,8 @@ extension Engine {
         case .reportDigest(let sum):
             if !coordinator.confirm(sum, of: peer, now: now, settings) { post(.reportsWanted, to: peer) }
         case .reportsWanted: reporter.repeatAll()
+        case .wipeWanted(let group, let index): checkWipe(of: group, through: index, for: peer)
+        case .wipe(let report): wipes.heard(report, from: peer)
         }
     }
 }

@@ -370,6 +370,6 @@ extension RestoredShard {
         self.init(
             index: state.index, term: state.term, checksum: state.checksum, sessions: state.sessions,
             forgottenOpened: state.forgottenOpened, keysForgottenThrough: state.keysForgottenThrough, meta: state.meta)
-        work = state.work
+        (work, tombstones) = (state.work, state.tombstones)
     }
 }

@@ -141,7 +141,7 @@ extension Engine {
         guard version >= served else {
             return reject(pending, .versionGoesBack(shard, to: version, from: served))
         }
-        var index = replica.raft.lastIndex
+        let done = Response.document(Array("{}".utf8))
         if version > served {
             let running = replica.raft.configuration.voters.filter { $0 == node || isFit($0) }.map {
                 (node: $0, version: self.version(of: replica.kind, on: $0))
@@ -154,10 +154,10 @@ extension Engine {
                 guard let appended = append(version, to: replica) else {
                     return reject(pending, .moving)
                 }
-                index = appended
+                return respondOnceCommitted(done, at: appended, for: pending, in: replica)
             }
         }
-        respondOnceConfirmed(.document(Array("{}".utf8)), after: index, for: pending, in: replica)
+        respondOnceConfirmed(done, after: replica.raft.lastIndex, for: pending, in: replica)
     }
 
     /// A request for a shard that this program's code does not serve. It waits for a node that does, if there is one.

@@ -152,15 +152,15 @@ struct Call: Sendable {
                 RequestFailure(
                     .notCommitted, .timedOut, "nothing happened before the deadline. The last attempt: \(last)"))
         }
-        return .failed(
-            RequestFailure(
-                .unknown, .timedOut,
-                "no answer came before the deadline; the command may have taken effect. Send it again with the same "
-                    + "request id to find out."))
+        let doubt =
+            if case .command = request {
+                "the command may have taken effect. Send it again with the same request id to find out."
+            } else { "the change may have taken effect." }
+        return .failed(RequestFailure(.unknown, .timedOut, "no answer came before the deadline; " + doubt))
     }
 
     private mutating func noteUnknown() {
-        if case .command = request { mayHaveHappened = true }
+        if request.mayChange { mayHaveHappened = true }
     }
 
     /// The longest pause, even if a node asks for more.

@@ -21,12 +21,15 @@ extension ShardMachine {
         var result = ShardCheckpoint(
             index: applied, term: appliedTerm, checksum: appliedChecksum,
             forgottenOpened: sessions.forgottenOpened, keysForgottenThrough: keys.forgottenThrough, meta: [])
+        // This node may learn of a new floor later than the shard's log shows it.
+        let floor = tombstones.hasRows ? max(floor, FormatVersion.fourth) : floor
+        let erased = tombstones.store(in: &result, allowsRows: floor >= FormatVersion.fourth)
         let stored =
             settings.broken.contains(.forgetWork)
             ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.third)
         result.rest = ShardMeta(
             buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
-            version: version, forms: forms, tombstones: tombstones, quarantines: quarantines)
+            version: version, forms: forms, tombstones: erased, quarantines: quarantines)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let channelRows = channels.takeChanges().rows
         if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
@@ -152,8 +155,11 @@ extension EntitySlot {
 }
 
 extension ShardCheckpoint {
-    /// The number of rows of work that belong to a checkpoint with this meta value.
-    package static func workRows(in meta: [UInt8]) -> Int? { (try? ShardMeta(json: meta))?.work.rows }
+    /// The numbers of rows that belong to a checkpoint with this meta value; nil where the value has all itself.
+    package static func rowCounts(in meta: [UInt8]) -> (work: Int?, tombstones: Int?) {
+        let parsed = try? ShardMeta(json: meta)
+        return (parsed?.work.rows, parsed?.tombstones.rowCount)
+    }
 }
 
 /// A shard's replicated state that has no rows of its own in a checkpoint.
@@ -202,7 +208,7 @@ extension ShardMeta {
         }
     }
 
-    /// - Complexity: below format floor 3, linear in open work items: do not call it on the node's loop.
+    /// - Complexity: below format floor 4, linear in erased entities and perhaps in work items: do not call it on the node's loop.
     func json() -> [UInt8] {
         var stored = Stored(
             newestKey: newestKey, keyBuckets: buckets, age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)

@@ -24,6 +24,8 @@ public struct ShardCheckpoint: Sendable {
     package var work: [WorkItem] = []
     /// Delete those with these numbers. Not encoded, as a snapshot has none.
     package var workRemoved: [UInt64] = []
+    /// Replace the rows of these erased entities.
+    package var tombstones: [TombstoneRow] = []
     /// For a snapshot from a peer, once it is verified.
     package var parsed: ParsedShard?
     /// Erase these from this replica's journal, together with writing the checkpoint.
@@ -176,6 +178,8 @@ public struct RestoredShard: Hashable, Sendable {
     public var meta: [UInt8]
     /// All rows of messages, timers and effects.
     package var work: [WorkItem] = []
+    /// All rows of erased entities.
+    package var tombstones: [TombstoneRow] = []
 
     public init(
         index: LogIndex, term: Term, checksum: UInt64, sessions: [SessionRow], forgottenOpened: Int64,
@@ -195,32 +199,36 @@ public struct RestoredShard: Hashable, Sendable {
         meta: [])
 }
 
-/// The slow part of restoring a shard with many timers, which can be done beside the node's loop.
+/// The slow part of restoring a shard with many timers or erased entities, which can be done beside the node's loop.
 package struct ParsedShard: Sendable {
     package var restored: RestoredShard
     let meta: ShardMeta
     let work: WorkTable
+    private(set) var tombstones: TombstoneTable
 
     package init(_ restored: RestoredShard) throws(MalformedBytes) {
         meta = try ShardMeta(json: restored.meta)
         work = try WorkTable(meta.work, rows: restored.work, pepper: meta.tombstones.pepper)
+        tombstones = meta.tombstones
         self.restored = restored
-        self.restored.work = []
+        (self.restored.work, self.restored.tombstones) = ([], [])
+        try tombstones.restore(restored.tombstones)
     }
 }
 
 /// The encoding of a checkpoint, or of a part, for replicas that are too far behind for entries. See
 /// `docs/reference/wire-protocol.md`.
 extension ShardCheckpoint {
-    /// Format 2 adds a version to each state, and format 3 the rows of work. Each is used only if the checkpoint has
-    /// those, which only happens when every member can read it.
-    private static let formats: ClosedRange<UInt8> = 1...3
+    /// Format 2 adds a version to each state, format 3 the rows of work, and format 4 those of erased entities. Each is
+    /// used only if the checkpoint has those, which only happens when every member can read it.
+    private static let formats: ClosedRange<UInt8> = 1...4
 
     /// Encodes states that are not JSON yet; see `EntityRow.stored()`.
     public func encoded() -> [UInt8] {
         var writer = ByteWriter(reserving: 256)
         let states = entities.map { ($0.entity, $0.stored()) }
-        let format: UInt8 = !work.isEmpty ? 3 : states.contains { $0.1.version != nil } ? 2 : 1
+        let format: UInt8 =
+            !tombstones.isEmpty ? 4 : !work.isEmpty ? 3 : states.contains { $0.1.version != nil } ? 2 : 1
         writer.write(format)
         writer.write(index.rawValue)
         writer.write(term.rawValue)
@@ -242,6 +250,11 @@ extension ShardCheckpoint {
         for row in keys { row.write(to: &writer) }
         if format >= 3 { writer.write(UInt32(work.count)) }
         for item in work { writer.writeLong(item.json) }
+        if format >= 4 { writer.write(UInt32(tombstones.count)) }
+        for row in tombstones {
+            for number in [row.entity, row.revision, row.index.rawValue] { writer.write(number) }
+            writer.writeLong(row.requestIDs)
+        }
         return writer.bytes
     }
 
@@ -266,6 +279,12 @@ extension ShardCheckpoint {
         for _ in 0..<(try reader.read(UInt32.self)) { keys.append(try KeyRow(from: &reader)) }
         for _ in 0..<(format >= 3 ? try reader.read(UInt32.self) : 0) {
             work.append(try WorkItem(json: try reader.readLong(limit: .max)))
+        }
+        for _ in 0..<(format >= 4 ? try reader.read(UInt32.self) : 0) {
+            tombstones.append(
+                try TombstoneRow(
+                    entity: try reader.read(), revision: try reader.read(), index: LogIndex(try reader.read()),
+                    requestIDs: try reader.readLong(limit: .max)))
         }
         try reader.finish()
     }

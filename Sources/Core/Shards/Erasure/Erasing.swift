@@ -1,3 +1,4 @@
+import DequeModule
 package import HoldfastEntities
 import HoldfastJSON
 public import HoldfastPrimitives
@@ -11,8 +12,11 @@ extension ShardMachine {
         public var entries: [UInt64]
         /// Their idempotency keys, each as the bytes of its text.
         public var keys: [[UInt8]]
-        /// The oldest entry that was searched; nil for the log's first.
+        /// As `Erasure.first`.
         public var first: UInt64?
+
+        /// Of the entries before a checkpoint, only about this many are listed, so that an erasure fits one entry.
+        package static let listedMax = 100_000
 
         public init(through: UInt64, entries: [UInt64], keys: [[UInt8]], first: LogIndex) {
             self.first = first.rawValue > 1 ? first.rawValue : nil
@@ -32,76 +36,117 @@ extension ShardMachine {
         } ?? 0
     }
 
-    /// Proposes the erasure of an entity. Call it only where `submit` may be called.
+    /// An erasure, proposed or committed, that answers a request to erase; nil if the request needs one of its own.
+    ///
+    /// Any erasure since the request began answers it, so a retry never erases what was written after its first attempt.
+    /// A request with a key is answered only by the erasure that has recorded this key.
+    /// - Parameter begun: an entry that was committed when the request began.
+    package func erasure(answering entity: [UInt8], begun: LogIndex, key: [UInt8]?) -> ErasureEntry? {
+        let proposed = proposedErasures[entity]
+        guard let key else {
+            return proposed?.entry ?? tombstones.lastErasure(of: entity).flatMap { $0.index > begun ? $0 : nil }
+        }
+        if let proposed, proposed.erasure.request == Erasure.hash(entity, key: key, proposed.erasure.pepper) {
+            return proposed.entry
+        }
+        return tombstones.erasure(of: entity, key: key)
+    }
+
+    /// What the owner does about a request to erase.
+    package enum ErasureSubmission: Sendable {
+        /// Append `keys` as records, then the erasure, and call `proposed` for that.
+        case propose(keys: [[UInt8]], StagedRecord, revision: UInt64)
+        /// The entity is erased already, and has no entries since.
+        case done(ErasureEntry)
+        case needs(LoadRequest)
+        case reject(Failure)
+    }
+
+    /// Decides the erasure of an entity. Call it only where `submit` may be called.
     ///
     /// - Parameters:
     ///   - traces: the entity's entries in the journal.
-    ///   - later: the entries of the log after `traces.through`.
-    public mutating func submitErasure(
-        of entity: [UInt8], _ traces: Traces, later: [Entry], wall: WallTime, at instant: Instant, salt: UniqueID
-    ) -> Submission {
+    ///   - later: at least the entity's entries after `traces.through`.
+    ///   - key: the request's idempotency key; from format floor 4 on.
+    package mutating func submitErasure(
+        of entity: [UInt8], _ traces: Traces, later: [Entry], key: [UInt8]? = nil, wall: WallTime, at instant: Instant,
+        salt: UniqueID, floor: UInt32 = FormatVersion.newest
+    ) -> ErasureSubmission {
         do throws(Failure) {
-            try EntityID.validate(entity)
-            try checkRebuild(of: entity)
+            try checkErasure(of: entity)
             guard let position = entities.position(of: entity) ?? newSlot(of: entity) else {
                 return .needs(load(of: entity))
             }
             let slot = entities.slots[position]
             if case .notLoaded = slot.availability(on: .newest) { return .needs(load(of: entity)) }
-            var revision = slot.proposals > 0 ? max(slot.newestRevision, slot.revision) : slot.revision
+            entities.settle(position)
+            var revision = max(newestRevision(of: entity), slot.revision)
             var (entries, keys) = (traces.entries.map { LogIndex($0) }, traces.keys)
             for entry in later where entry.type == .record {
                 guard let record = try? EntryRecord(encoded: entry.payload), record.entity == entity else { continue }
                 entries.append(entry.index)
                 if case .key(let key)? = record.request { keys.append(key) }
             }
-            // If the entity's entries are trimmed, its state and its timers still exist.
-            guard !entries.isEmpty || revision > tombstones.origin(of: entity) || work.hasItems(of: entity) else {
-                entities.settle(position)
-                if let tombstone = tombstones.tombstone(of: entity) {
-                    // A repeated erasure without new events in between.
-                    return .done(
-                        StoredReply(
-                            index: LogIndex(tombstone.index), term: appliedTerm, revision: tombstone.revision,
-                            fingerprint: 0, outcome: .null()))
+            let last = tombstones.lastErasure(of: entity)
+            // The journal may not have overwritten the entries of the last erasure yet.
+            let hasEntries = entries.contains { $0 > last?.index ?? .zero }
+            // If the entity's entries are trimmed, its state, keys and timers still exist.
+            let hasKeys = keys.contains { !tombstones.hasKey($0, of: entity) }
+            if !hasEntries, !hasKeys, revision == last?.revision ?? 0, !work.hasItems(of: entity) {
+                guard let last else {
+                    throw Failure(
+                        .notFound,
+                        "nothing is known of “\(String(decoding: entity, as: UTF8.self))”: there is nothing to erase")
                 }
-                throw Failure(
-                    .notFound,
-                    "nothing is known of “\(String(decoding: entity, as: UTF8.self))”: there is nothing to erase")
+                // A key must be recorded, or its retry would erase a later entity of that id.
+                if key == nil { return .done(last) }
             }
-            try checkUnderWay(entity)
             // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
-            if revision > tombstones.origin(of: entity), !isErasureProposed(position, at: revision) { revision += 1 }
+            if revision > last?.revision ?? 0 { revision += 1 }
             let pepper = tombstones.pepper ?? self.pepper ?? salt
             self.pepper = pepper
-            let erasure = Erasure(
+            var erasure = Erasure(
                 entity: Erasure.hash(entity, pepper), pepper: pepper, revision: revision,
                 entries: Erasure.differences(entries),
-                keys: Set(keys).map { Erasure.hash(entity, key: $0, pepper) }.sorted(), first: traces.first)
-            let json = try write([.erase(erasure)], as: "the erasure of an entity with \(entries.count) entries")
-            let payload = record(wall: wall, at: instant, salt: salt, actions: json)
+                keys: Set(keys.lazy.map { Erasure.hash(entity, key: $0, pepper) }).sorted(), first: traces.first)
+            erasure.request = key.map { Erasure.hash(entity, key: $0, pepper) }
+            let parts = floor >= FormatVersion.fourth ? erasure.takeExcessKeys() : []
+            var records: [[UInt8]] = []
+            for action in parts + [.erase(erasure)] {
+                guard let json = try? write([action], as: "the erasure") else {
+                    throw Failure.tooLongToErase(floor: floor)
+                }
+                records.append(record(wall: wall, at: instant, salt: salt, actions: json))
+            }
             let proposal = Proposal(
                 position: position, value: runtime.initial, revision: revision, request: nil, fingerprint: 0,
                 outcome: .null(), recordedAt: clock.time, age: clock.reading, actions: [.erase(erasure)])
-            return .propose(StagedRecord(payload, proposal))
+            let payload = records.removeLast()
+            return .propose(keys: records, StagedRecord(payload, proposal), revision: revision)
         } catch {
             return .reject(error)
         }
     }
 
-    /// A request can arrive again before its erasure is committed. Both must then name the same revision.
-    private func isErasureProposed(_ position: Int, at revision: UInt64) -> Bool {
-        proposals.queue.lazy.map(\.record.proposal).contains { proposal in
-            guard case .erase? = proposal.actions.first else { return false }
-            return proposal.position == position && proposal.revision == revision
-        }
-    }
-
     /// Refuses while the entity's messages are on their way: their receivers would wait forever, and money could be
-    /// lost.
-    private func checkUnderWay(_ entity: [UInt8]) throws(Failure) {
+    /// lost. Proposals count as if they were committed.
+    package func checkErasure(of entity: [UInt8]) throws(Failure) {
+        try EntityID.validate(entity)
+        try checkRebuild(of: entity)
         let name = String(decoding: entity, as: UTF8.self)
-        let count = work.countUnderWay(of: name)
+        guard proposedErasures[entity] == nil else {
+            throw Failure(
+                .overloaded, "another erasure of “\(name)” is not committed yet; try again in a moment",
+                retryAfterMilliseconds: 20)
+        }
+        var count = work.countUnderWay(of: name) { settling[$0] == .retry }
+        if let position = entities.position(of: entity), entities.slots[position].proposals > 0,
+            !settings.broken.contains(.eraseDespiteProposals)
+        {
+            for logged in proposals.queue where logged.record.proposal.position == position {
+                count += logged.record.proposal.actions.count { $0.queue.type != .timer }
+            }
+        }
         guard count == 0 else {
             throw Failure(
                 .overloaded,
@@ -112,7 +157,7 @@ extension ShardMachine {
 
     /// The erasure is committed.
     mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
-        tombstones.applyErasure(erasure, at: index)
+        tombstones.add(erasure, at: index, term: appliedTerm)
         let indexes = erasure.indexes
         func isErased(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, erasure.pepper) == erasure.entity }
         var scrub = Scrub(
@@ -156,74 +201,6 @@ extension ShardMachine {
     }
 }
 
-/// What a shard keeps about erased entities. It depends on the log alone.
-struct TombstoneTable: Codable, Hashable, Sendable {
-    struct Tombstone: Codable, Hashable, Sendable {
-        /// The erasure's revision. A new entity with that id continues from it.
-        var revision: UInt64
-        /// Hashes of its idempotency keys, kept as long as the keys would have been.
-        var keys: [UInt64]
-        /// The entry that erased it.
-        var index: UInt64
-    }
-
-    private(set) var pepper: UniqueID?
-    /// By the hash of the entity's id, as text because JSON's keys are.
-    private var byHash: [String: Tombstone] = [:]
-    /// Whether this replica has received entries that were erased before. Until it reaches their erasures, its entities
-    /// may have gaps.
-    var hasBlanks = false
-
-    var isEmpty: Bool { byHash.isEmpty }
-
-    private enum CodingKeys: String, CodingKey { case pepper, byHash = "graves" }
-
-    func tombstone(of entity: [UInt8]) -> Tombstone? {
-        guard let pepper, !byHash.isEmpty else { return nil }
-        return byHash[Self.name(Erasure.hash(entity, pepper))]
-    }
-
-    /// The revision at which an entity begins.
-    func origin(of entity: [UInt8]) -> UInt64 { tombstone(of: entity)?.revision ?? 0 }
-
-    /// Whether a command used this key before its entity was erased.
-    func hasKey(_ key: [UInt8], of entity: [UInt8]) -> Bool {
-        guard let pepper, let tombstone = tombstone(of: entity), !tombstone.keys.isEmpty else { return false }
-        return tombstone.keys.contains(Erasure.hash(entity, key: key, pepper))
-    }
-
-    mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
-        pepper = erasure.pepper
-        var keys = erasure.keys
-        // The id has been erased before, and was used again.
-        if let earlier = byHash[Self.name(erasure.entity)] { keys += earlier.keys.filter { !keys.contains($0) } }
-        byHash[Self.name(erasure.entity)] = Tombstone(revision: erasure.revision, keys: keys, index: index.rawValue)
-    }
-
-    func page(from first: UInt64, count: Int) -> ErasurePage {
-        // Hashes are evenly distributed, so a part of their range has a predictable size.
-        let (end, isLast) = first.addingReportingOverflow(UInt64.max / UInt64(byHash.count / count + 1))
-        let all = byHash.compactMap { name, value in UInt64(name, radix: 16).map { (hash: $0, tombstone: value) } }
-        let found = all.filter { $0.hash >= first && (isLast || $0.hash < end) }.sorted { $0.hash < $1.hash }
-        return ErasurePage(
-            pepper: pepper,
-            erased: found.map {
-                ErasedEntity(
-                    entity: Self.name($0.hash), revision: $0.tombstone.revision, keys: $0.tombstone.keys.map(Self.name))
-            },
-            next: isLast ? nil : end)
-    }
-
-    /// The shard has forgotten the idempotency keys up to an entry.
-    mutating func forgetKeys(through index: LogIndex) {
-        for (name, tombstone) in byHash where !tombstone.keys.isEmpty && tombstone.index <= index.rawValue {
-            byHash[name]!.keys = []
-        }
-    }
-
-    private static func name(_ hash: UInt64) -> String { String(hash, radix: 16) }
-}
-
 extension Erasure {
     /// The indexes of `entries`.
     package var indexes: [LogIndex] {
@@ -231,6 +208,18 @@ extension Erasure {
         return entries.map { difference in
             last &+= difference
             return LogIndex(last)
+        }
+    }
+
+    /// As many keys as surely fit one entry: as numbers, beside a long list of entries, and as `KeyHashes`.
+    static let (keysMax, keysPerPart) = (8_192, 65_536)
+
+    /// Moves the keys beyond `keysMax` into actions for entries before the erasure's.
+    mutating func takeExcessKeys() -> [Action] {
+        let excess = keys.dropFirst(Self.keysMax)
+        defer { keys.removeLast(excess.count) }
+        return stride(from: excess.startIndex, to: excess.endIndex, by: Self.keysPerPart).map {
+            .erasedKeys(KeyHashes(Array(excess[$0...].prefix(Self.keysPerPart))))
         }
     }
 
@@ -279,10 +268,9 @@ extension BlankRecord {
     public static func payload(erasing payload: [UInt8]) -> [UInt8]? {
         guard let record = try? EntryRecord(encoded: payload) else { return nil }
         let outcome = record.entity.isEmpty ? nil : try? RecordedOutcome.decoded(from: record)
-        let actions = record.details.flatMap { $0.actions.isEmpty ? nil : try? Action.list(from: $0.actions) } ?? []
         return BlankRecord.payload(
             erasing: payload, answerBytes: (outcome?.json.count ?? 0) + (outcome?.refusalMessage?.utf8.count ?? 0),
-            isRefusal: outcome?.isRefusal ?? false, works: actions.count(where: \.isNewWork))
+            isRefusal: outcome?.isRefusal ?? false, works: record.actions.count(where: \.isNewWork))
     }
 }
 

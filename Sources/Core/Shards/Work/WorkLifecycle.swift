@@ -75,7 +75,10 @@ extension ShardMachine {
     }
 
     /// Notes the result of an item without a follow-up, or that it waits for an operator. `noteRecord` records it.
-    package mutating func note(_ action: Action) { notes.append(action) }
+    package mutating func note(_ action: Action) {
+        notes.append(action)
+        noteCompletion(by: action)
+    }
 
     package var hasNotes: Bool { !notes.isEmpty }
 
@@ -95,15 +98,47 @@ extension ShardMachine {
 
     package mutating func notesRecorded() { notes = [] }
 
+    // MARK: Operators
+
+    package enum Settlement: Sendable { case drop, retry }
+
+    /// The record by which an operator drops an item, or retries a parked one. Append it, then call `settled`.
+    /// - Throws: `.overloaded` while an uncommitted entry changes the item; `.notFound`; `.conflict` if it is not parked.
+    package mutating func settlementRecord(
+        _ settlement: Settlement, of id: UInt64, named name: String, wall: WallTime, at instant: Instant, salt: UniqueID
+    ) throws(Failure) -> [UInt8] {
+        guard let item = work[id] else {
+            throw Failure(.notFound, "\(name) is not waiting: it is done, or was never there")
+        }
+        // A timer with an interval keeps its number when it fires, and may never be idle.
+        let isRepeating = if case .timer(let order) = item.order { order.every != nil } else { false }
+        guard !isChanging(item), !completing.contains(id) || (isRepeating && settlement == .drop) else {
+            throw Failure(
+                .overloaded, "an entry that changes \(name) is not committed yet; try again in a moment",
+                retryAfterMilliseconds: 20)
+        }
+        guard settlement == .drop || item.parked != nil else {
+            throw Failure(.conflict, "\(name) is not parked: it is tried again by itself")
+        }
+        let json = try write([settlement == .drop ? .drop(id) : .retry(id)], as: name)
+        return record(wall: wall, at: instant, salt: salt, actions: json)
+    }
+
+    package mutating func settled(_ id: UInt64, _ settlement: Settlement) { settling[id] = settlement }
+
+    /// Whether an uncommitted entry drops, retries, replaces or erases the item.
+    private func isChanging(_ item: WorkItem) -> Bool {
+        settling[item.id] != nil || TimerKey(item).flatMap { changingTimers[$0] } != nil
+            || (!proposedErasures.isEmpty && proposedErasures[Array(item.entity.utf8)] != nil)
+    }
+
     // MARK: Deciding
 
     /// A command that is part of the shard's work is decided only once while its entry is in the log.
     @inline(__always)
     func checkWork(of command: CommandRequest) throws(Failure) {
         guard let id = command.work else { return }
-        guard let item = work[id], !completing.contains(id),
-            TimerKey(item).map({ changingTimers[$0] == nil }) ?? true
-        else {
+        guard let item = work[id], !completing.contains(id), !isChanging(item) else {
             throw Failure(.conflict, "work \(id) of the shard is completed")
         }
     }
@@ -154,6 +189,9 @@ extension ShardMachine {
             default: break
             }
         }
+        if floor >= FormatVersion.fourth, proposal.actions.contains(where: \.changesTimer) {
+            proposal.actions.append(.compareBytes)
+        }
         record.details!.actions = try write(
             proposal.actions, as: "the list of messages, timers and effects of \(command.name)")
     }
@@ -195,19 +233,29 @@ extension ShardMachine {
     }
 
     /// An entry in the log completes or replaces the item, so it is not started again unless that entry is lost.
-    mutating func noteProposed(_ actions: [Action], of entity: [UInt8]) {
+    mutating func noteProposed(_ actions: [Action], of entity: [UInt8], at index: LogIndex, term: Term) {
         for action in actions {
             switch action {
-            case .done(let numbers): completing.formUnion(numbers)
-            case .park(let parked): completing.insert(parked.work)
+            case .done, .park: noteCompletion(by: action)
+            case .erase(let erasure):
+                proposedErasures[entity] = (erasure, ErasureEntry(index: index, term: term, revision: erasure.revision))
             default: if let key = TimerKey(action, of: entity) { changingTimers[key, default: 0] += 1 }
             }
+        }
+    }
+
+    private mutating func noteCompletion(by action: Action) {
+        switch action {
+        case .done(let numbers): completing.formUnion(numbers)
+        case .park(let parked): completing.insert(parked.work)
+        default: break
         }
     }
 
     /// The proposal is applied, and the work table is up to date.
     mutating func noteApplied(_ actions: [Action], of entity: [UInt8]) {
         for action in actions {
+            if case .erase = action { proposedErasures[entity] = nil }
             guard let key = TimerKey(action, of: entity), let count = changingTimers[key] else { continue }
             changingTimers[key] = count > 1 ? count - 1 : nil
         }
@@ -230,6 +278,11 @@ extension ShardMachine {
         for action in actions {
             switch action {
             case .erase(let erasure): applyErasure(erasure, at: applied.next)
+            case .erasedKeys(let keys): tombstones.add(keys)
+            case .drop(let id), .retry(let id): settling[id] = nil
+            // An earlier entry may have dropped the item, so that it does not end here.
+            case .done(let numbers) where !completing.isEmpty: completing.subtract(numbers)
+            case .park(let parked): completing.remove(parked.work)
             case .quarantine(let entity): quarantines.insert(entity)
             case .release(let entity): quarantines.remove(entity)
             default: break

@@ -66,6 +66,11 @@ struct WorkSchedule: Sendable {
             default: return nil
             }
         }
+
+        static func == (left: Stream, right: Stream) -> Bool {
+            left.entity.hasSameBytes(as: right.entity) && left.target == right.target
+                && (left.receiver ?? "").hasSameBytes(as: right.receiver ?? "")
+        }
     }
 
     private let isOrdered: Bool

@@ -30,8 +30,9 @@ package final class WorkItem: Codable, Hashable, Sendable {
     }
 
     package static func == (left: WorkItem, right: WorkItem) -> Bool {
-        (left.id, left.entity, left.order, left.since, left.due, left.parked)
-            == (right.id, right.entity, right.order, right.since, right.due, right.parked)
+        left.entity.hasSameBytes(as: right.entity)
+            && (left.id, left.order, left.since, left.due, left.parked)
+                == (right.id, right.order, right.since, right.due, right.parked)
     }
 
     package func hash(into hasher: inout Hasher) { hasher.combine(id) }
@@ -99,15 +100,35 @@ struct TimedItem: Comparable, Sendable {
     }
 }
 
-/// A timer's entity and name, which are unique.
+/// A timer's entity and name, whose bytes are unique.
 struct TimerKey: Hashable, Comparable, Sendable {
     var entity: String
     var name: String
 
-    static func < (left: TimerKey, right: TimerKey) -> Bool {
-        left.entity == right.entity ? left.name < right.name : left.entity < right.entity
+    /// Whether the texts are equal in Unicode's sense, as “é” is with one code point and with two.
+    func isEquivalent(to other: TimerKey) -> Bool { entity == other.entity && name == other.name }
+
+    static func == (left: TimerKey, right: TimerKey) -> Bool {
+        left.entity.hasSameBytes(as: right.entity) && left.name.hasSameBytes(as: right.name)
     }
 
+    /// Keeps equivalent keys next to each other, for entries without `Action.compareBytes`.
+    static func < (left: TimerKey, right: TimerKey) -> Bool {
+        guard left.entity == right.entity else { return left.entity < right.entity }
+        guard left.name == right.name else { return left.name < right.name }
+        return left.entity.hasSameBytes(as: right.entity)
+            ? left.name.utf8.lexicographicallyPrecedes(right.name.utf8)
+            : left.entity.utf8.lexicographicallyPrecedes(right.entity.utf8)
+    }
+}
+
+extension Action {
+    var changesTimer: Bool {
+        switch self {
+        case .timer, .cancel: true
+        default: false
+        }
+    }
 }
 
 extension TimerKey {
@@ -270,9 +291,15 @@ struct WorkTable: Sendable {
         items(of: Erasure.hash(entity, pepper), flows: 0...EntityKey.timer).contains { _ in true }
     }
 
-    /// The number of an entity's messages and effects that are not parked.
-    func countUnderWay(of entity: String) -> Int {
-        items(of: hash(of: entity), flows: 0...EntityKey.timer - 1).count { $0.parked == nil }
+    /// The number of an entity's messages and effects that are not parked, or are about to be retried.
+    func countUnderWay(of entity: String, isRetried: (UInt64) -> Bool) -> Int {
+        items(of: hash(of: entity), flows: 0...EntityKey.timer - 1).count { $0.parked == nil || isRetried($0.id) }
+    }
+
+    func hasMessagesUnderWay(from entity: [UInt8]) -> Bool {
+        items(of: Erasure.hash(entity, pepper), flows: 0...EntityKey.timer - 1).contains {
+            $0.type == .message && $0.parked == nil
+        }
     }
 
     private func items(of hash: UInt64, flows: ClosedRange<UInt64>, from first: UInt64 = 0) -> some Sequence<WorkItem> {
@@ -313,15 +340,16 @@ struct WorkTable: Sendable {
         _ actions: [Action], of entity: [UInt8], in entry: LogIndex, at now: WallTime, changed: (WorkItem) -> Void,
         ended: (WorkItem) -> Void
     ) {
+        let comparesBytes = if case .compareBytes? = actions.last { true } else { false }
         for var action in actions {
             switch action {
             case .tell, .perform:
                 if action.flow == 0 { action.flow = entry.rawValue }
                 changed(add(action, of: entity, at: now))
             case .timer(let order):
-                if let old = removeTimer(order.name, of: entity) { ended(old) }
+                if let old = removeTimer(order.name, of: entity, comparesBytes) { ended(old) }
                 changed(add(action, of: entity, at: now, due: Self.sum(now.milliseconds, order.after)))
-            case .cancel(let name): if let old = removeTimer(name, of: entity) { ended(old) }
+            case .cancel(let name): if let old = removeTimer(name, of: entity, comparesBytes) { ended(old) }
             case .done(let numbers):
                 for number in numbers {
                     guard let item = self[number] else { continue }
@@ -349,7 +377,7 @@ struct WorkTable: Sendable {
             case .lineage(let hash):
                 clusterHash = hash
                 next &+= 1 << 32
-            case .erase, .quarantine, .release: break
+            case .erase, .erasedKeys, .quarantine, .release, .compareBytes: break
             }
         }
     }
@@ -441,8 +469,11 @@ struct WorkTable: Sendable {
         return position
     }
 
-    private mutating func removeTimer(_ name: String, of entity: [UInt8]) -> WorkItem? {
-        let item = timer(TimerKey(entity: String(decoding: entity, as: UTF8.self), name: name))
+    private mutating func removeTimer(_ name: String, of entity: [UInt8], _ comparesBytes: Bool) -> WorkItem? {
+        let key = TimerKey(entity: String(decoding: entity, as: UTF8.self), name: name)
+        // A log without `compareBytes` leaves at most one of the equivalent keys.
+        let id = comparesBytes ? timersByName[key] : timersByName.value(nextTo: key, where: key.isEquivalent)
+        let item = id.flatMap { self[$0] }
         if let item { remove(item) }
         return item
     }

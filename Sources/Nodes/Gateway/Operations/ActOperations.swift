@@ -56,11 +56,20 @@ extension ClusterOperator {
     }
 
     /// Erases an entity, and waits for a limited time until its data has left the journals.
-    package func erase(_ entity: String, of kind: String, patience: Duration) async throws -> ErasureDocument {
+    package func erase(_ entity: String, of kind: String, key: String?, patience: Duration) async throws
+        -> ErasureDocument
+    {
         let questions = try await questions(about: kind)
-        let (shard, receipt) = try await questions.erase(entity)
+        let (shard, receipt) = try await questions.erase(entity, key: key)
         await audit("erase", "entry \(receipt.index) of \(shard)")
-        let progress = try await questions.progress(of: receipt, in: shard, patience: patience)
+        let progress: ErasureProgress
+        do throws(Failure) { progress = try await questions.progress(of: receipt, in: shard, patience: patience) } catch
+        {
+            throw Failure(
+                Failure.Code("outcome-unknown"),
+                "the entity is erased at revision \(receipt.revision), but it is unknown whether the journals are wiped "
+                    + "yet, as the shard's owner does not answer")
+        }
         return ErasureDocument(
             receipt: .init(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision),
             clean: progress.clean.sorted(), pending: progress.pending.sorted { $0.node < $1.node })

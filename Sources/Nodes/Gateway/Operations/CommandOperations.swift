@@ -27,9 +27,9 @@ extension HTTPOperation {
 // MARK: Commands
 
 extension Parameter {
-    fileprivate static let idempotencyKey = Parameter(
+    static let idempotencyKey = Parameter(
         "Idempotency-Key", in: .header,
-        "The command takes effect once under this key, and every retry gets the first answer.",
+        "The request takes effect once under this key, and every retry gets the first answer.",
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
     fileprivate static let flowLimit = Parameter(
         "wait",
@@ -93,7 +93,7 @@ private func command(_ request: APIRequest) async throws -> Answer {
     }
 }
 
-private func idempotencyKey(_ fields: HTTPFields) throws(Failure) -> RequestID? {
+func idempotencyKey(_ fields: HTTPFields) throws(Failure) -> RequestID? {
     guard let text = fields.value(of: .idempotencyKey) else { return nil }
     guard text.isVisibleASCII else {
         throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters")

@@ -26,9 +26,9 @@ extension HTTPOperation {
             isLimitedByShard: true, handler: state),
         HTTPOperation(
             .delete, "/v1/entities/{kind}/{id}", id: "{kind}-erase", "Erase an entity on all nodes",
-            role: .operate, scope: .erasure, label: "state",
+            role: .operate, scope: .erasure, label: "state", parameters: [.idempotencyKey],
             responses: .read(.reference("Any"), "The nodes that have erased it, and those that have not yet")
-                .adding(409, "Its shard is too busy"),
+                .adding(409, "Its shard is too busy").adding(504, "It may have been erased: retry with the same key"),
             handler: erase),
     ]
 }
@@ -157,7 +157,9 @@ private func erase(_ request: APIRequest) async throws -> Answer {
     guard let entity = String(validating: request.target.id, as: UTF8.self) else {
         throw GatewayError.malformed("the entity id is not UTF-8")
     }
-    return Answer(json: try await request.erase(entity, of: request.target.kind, patience: .seconds(1)))
+    let key = request.fields.value(of: .idempotencyKey)
+    _ = try idempotencyKey(request.fields)
+    return Answer(json: try await request.erase(entity, of: request.target.kind, key: key, patience: .seconds(1)))
 }
 
 /// The result of an erasure, as HTTP and `--json` show it.

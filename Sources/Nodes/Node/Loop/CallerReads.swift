@@ -25,7 +25,11 @@ final class CallerReads {
 
     /// - Parameter completion: called later, on the loop. Only damage in an entity's history is a failure, which ends the
     ///   node; other readers get the error as their answer.
-    func begin(_ read: JournalRead, completion: @escaping Completion) {
+    /// - Parameter traces: called instead with an entity's traces, which the engine goes on with.
+    func begin(
+        _ read: JournalRead, traces: @escaping @Sendable (Result<ShardMachine.Traces, JournalError>) -> Void,
+        completion: @escaping Completion
+    ) {
         let ticket = ReadTicket()
         tickets[read.token] = ticket
         let (group, through) = (read.group, read.through)
@@ -46,7 +50,10 @@ final class CallerReads {
             journal.feed(group, selection, through: through, as: read.form, isWanted: ticket.isWanted) {
                 answer($0.map(Response.document))
             }
-        case .traces(let entity): journal.traces(group, of: entity, through: through) { answer($0.map(Response.json)) }
+        case .traces(let entity):
+            journal.traces(group, of: entity, through: through) { result in
+                if case .failure(let error) = result { answer(.failure(error)) } else { traces(result) }
+            }
         case .list(let selection, let changed, let quarantined):
             journal.entities(group, selection, changed: changed, quarantined: quarantined, isWanted: ticket.isWanted) {
                 answer($0.map(Self.response))

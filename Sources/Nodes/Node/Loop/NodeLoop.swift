@@ -107,6 +107,7 @@ final class NodeLoop {
         if let failure = health.failure { return failed(failure) }
         beginTurn()
         engine.diskReported(isFull: health.isFull)
+        engine.wipeReported(health.wipe)
         engine.tick()
         flush()
         logLeaderships()
@@ -276,6 +277,10 @@ final class NodeLoop {
     private func begin(_ read: JournalRead) {
         reads.begin(
             read,
+            traces: inTurn { [reads] (engine: Engine, traces: ShardMachine.Traces) in
+                reads.end(read.token)
+                engine.tracesRead(read.token, traces)
+            },
             completion: inTurn { [reads] engine, response in
                 reads.end(read.token)
                 engine.readEnded(read.token, response)

@@ -232,6 +232,10 @@ struct JournalRestore: ParsableCommand {
                 "\(counted(count, "entity was", "entities were")) erased since the backup, and "
                     + "\(count == 1 ? "is" : "are") not restored")
         }
+        for entity in summary.notErased ?? [] {
+            StandardOutput.line(
+                "\(entity.kind)/\(entity.id) is NOT erased: \(entity.reason). Erase it once the cluster runs.")
+        }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
         if !dryRun { StandardOutput.line("Start it with: \(Program.current.name) node --data \(data)") }
     }

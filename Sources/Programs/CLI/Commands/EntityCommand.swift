@@ -240,6 +240,12 @@ struct EntityErase: AsyncParsableCommand {
     @Flag(help: "Wait until every node has erased it.")
     var wait = false
 
+    @Option(
+        help: ArgumentHelp(
+            "An id of 1 to 255 bytes, so that a retry does not erase what was written since. Default: a random one.",
+            valueName: "id"))
+    var requestID: String?
+
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
@@ -251,7 +257,19 @@ struct EntityErase: AsyncParsableCommand {
 
     func run() async throws {
         let patience = wait ? cluster.longLimit : .seconds(2)
-        let document = try await cluster.act { try await $0.erase(entity.id, of: entity.kind, patience: patience) }
+        let key = requestID ?? UniqueID.random().description
+        let document = try await cluster.act { acting in
+            if requestID != nil,
+                try await acting.cluster.status(timeout: acting.timeout).format ?? 0 < FormatVersion.fourth
+            {
+                throw CommandFailure.usage("--request-id needs `cluster finalize` first; nothing was erased.")
+            }
+            do {
+                return try await acting.erase(entity.id, of: entity.kind, key: key, patience: patience)
+            } catch let failure as Failure where failure.code == Failure.Code("outcome-unknown") {
+                throw CommandFailure(unknown: failure, requestID: key)
+            }
+        }
         let (receipt, nodes) = (document.receipt, document.clean.listed)
         let summary =
             "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
@@ -260,7 +278,7 @@ struct EntityErase: AsyncParsableCommand {
         guard !wait || document.pending.isEmpty else {
             throw CommandFailure(
                 .unavailable, "timed-out",
-                "the entity is erased, but some journals still contain it until their nodes return.")
+                "the entity is erased, but some journals may still contain it, for the reasons above.")
         }
     }
 }

@@ -34,6 +34,8 @@ extension JournalFile {
         let end = LogPosition(term: group.last.term, index: group.last.index)
         if end.index > .zero { group.promised = max(group.promised ?? end, end) }
         try discard(group.replica!)
+        // The other replicas may erase entities that these rows and the WAL contain.
+        discardsHaveErasedData = true
         staged[id] = nil
         group.replica = nil
         group.commit = .zero
@@ -255,10 +257,12 @@ extension JournalFile {
         for row in state.sessions { try StateRows.write(row, replica, with: statements.replaceSession) }
         for row in state.keys { try StateRows.write(row, replica, with: statements.replaceKey) }
         try statements.deleteKeys.run([.integer(replica), .unsigned(state.keysForgottenThrough.rawValue)])
-        if version < Migrations.workRows, !state.work.isEmpty {
-            try raiseVersion(to: Migrations.workRows)
+        let needed = !state.tombstones.isEmpty ? Migrations.erasureRows : !state.work.isEmpty ? Migrations.workRows : 0
+        if version < needed {
+            try raiseVersion(to: needed)
             try JournalSchema.updateViews(connection)
         }
+        for row in state.tombstones { try StateRows.write(row, replica, with: statements.replaceErasure) }
         for id in state.workRemoved { try statements.deleteWork.run([.integer(replica), .unsigned(id)]) }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
     }

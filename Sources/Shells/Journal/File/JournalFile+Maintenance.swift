@@ -1,8 +1,9 @@
 import CHoldfastSQLite
+import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastShards
 
-/// Keeps the file small and free of erased data: copies the WAL, deletes dropped rows, erases entities, compacts.
+/// Keeps the file small and free of erased data: copies the WAL, deletes dropped rows, compacts.
 extension JournalFile {
     private var walBytes: Int { connection.walFrames * WALExtent.frameBytes }
 
@@ -17,6 +18,7 @@ extension JournalFile {
         health.isFull = health.freeBytes < options.reserveBytes
         // Once all of the WAL is copied, the next commit starts it over.
         health.isWALHeld = health.walBytes > options.walAlarmBytes && framesCopied < connection.walFrames
+        health.wipe = wipe
         health.failure = failure
         return health
     }
@@ -47,7 +49,7 @@ extension JournalFile {
         return true
     }
 
-    private static let wipePauseMilliseconds: Int64 = 50
+    static let wipePauseMilliseconds: Int64 = 50
 
     /// Removes erased data from the WAL: starts it over and truncates the old frames. Tried again later if a reader
     /// still needs them.
@@ -61,7 +63,8 @@ extension JournalFile {
         try requireFolder()
         sqlite3_busy_timeout(connection.handle, 0)
         defer { sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds) }
-        guard try copyWAL(SQLITE_CHECKPOINT_RESTART) else { return false }
+        isWipeBlocked = try !copyWAL(SQLITE_CHECKPOINT_RESTART)
+        guard !isWipeBlocked else { return false }
         // Pages in the cache still have free space that has been overwritten in the file.
         connection.forgetPages()
         do throws(JournalError) {
@@ -78,6 +81,7 @@ extension JournalFile {
         framesCopied = 0
         // SQLite ignores a truncation that fails.
         walHasErasedData = options.files.size(path + "-wal") ?? 0 > WALExtent.offset(ofFrame: connection.walFrames)
+        if !wipe.isPending { wipeCount += 1 }
         return !walHasErasedData
     }
 
@@ -130,6 +134,7 @@ extension JournalFile {
     /// - Returns: whether there may be more.
     public func reclaim() throws(JournalError) -> Bool {
         try requireHealthy()
+        if try continueScrubs() { return true }
         guard hasDiscards else { return false }
         guard let (replica, before) = try nextDiscard() else {
             hasDiscards = false
@@ -142,6 +147,10 @@ extension JournalFile {
             if result == .none, before == Self.wholeReplica { result = try reclaimState(replica) }
             KillPoint.pass(.reclaim)
             if result == .none { try connection.execute("DELETE FROM discards WHERE replica = \(replica)") }
+            if result == .unlisted, discardsHaveErasedData {
+                rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush)
+                result = .deleted
+            }
         }
         if result == .unlisted { hasDiscards = false }
         return hasDiscards
@@ -185,6 +194,7 @@ extension JournalFile {
     private func reclaimState(_ replica: Int64) throws(JournalError) -> ReclaimResult {
         for (table, key) in [
             ("entities", "entity"), ("sessions", "client"), ("request_keys", "log_index"), ("work", "id"),
+            ("erasures", "entity"),
         ] {
             // By a range of keys, as not every build of SQLite has DELETE … LIMIT.
             try connection.execute(
@@ -197,89 +207,6 @@ extension JournalFile {
             if connection.changes > 0 { return .deleted }
         }
         return .none
-    }
-
-    // MARK: Erasing entities
-
-    /// Removes an erased entity from the file, in the same transaction as the checkpoint after its erasure: from then
-    /// on no restart replays its entries.
-    func scrub(_ scrub: Scrub, of group: StoredGroup) throws(JournalError) {
-        guard let replica = group.replica else { return }
-        var names: Set<[UInt8]> = scrub.entity.map { [$0] } ?? []
-        for index in scrub.entries where names.isEmpty && index >= group.first && index <= group.last.index {
-            if let entry = try log.entry(replica, index), let record = try? EntryRecord(encoded: entry.payload) {
-                names.insert(record.entity)
-            }
-        }
-        // A replica that received the entity in a checkpoint has no log entry that names it.
-        if names.isEmpty { names = try self.names(of: scrub, replica) }
-        names = names.filter(scrub.isOf)
-        // The leader that collected these indexes had a shorter log.
-        var entries = scrub.entries
-        if group.first < scrub.first {
-            for name in names {
-                entries += try log.records(of: name, in: replica, group.first..<scrub.first).map(\.index)
-            }
-            entries.sort()
-        }
-        let update = try connection.prepare(
-            """
-            UPDATE journal SET events = ?2, entity = NULL, first_revision = NULL, request_key = NULL, session_client = NULL, session_opened = NULL,
-            request_number = NULL, acknowledged_below = NULL, fingerprint = NULL, reply = NULL, recorded_at = NULL, age = NULL, version = NULL, salt = NULL,
-            metadata = NULL, actions = NULL WHERE position = ?1
-            """)
-        for index in entries where index >= group.first && index <= group.last.index {
-            guard let position = try log.positions(replica, from: index, limit: 1).first,
-                let entry = try log.entry(replica, index, at: position),
-                let blank = BlankRecord.payload(erasing: entry.payload)
-            else { continue }
-            try update.run([.integer(position), .blob(blank)])
-        }
-        try forgetHashes(entries, of: replica)
-        for name in names { try forget(name, scrub, replica) }
-        walHasErasedData = true
-        // Rows that were dropped earlier are unchanged. They can be deleted only once segments list them.
-        discardsHaveErasedData = true
-        if group.first > LogIndex(1) { rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush) }
-    }
-
-    private func forget(_ name: [UInt8], _ scrub: Scrub, _ replica: Int64) throws(JournalError) {
-        // An entity that was created again under the same name stays.
-        try connection.prepare("DELETE FROM entities WHERE replica = \(replica) AND entity = ?1 AND revision <= ?2")
-            .run([.text(name), .unsigned(scrub.revision)])
-        try connection.prepare(
-            "DELETE FROM request_keys WHERE replica = \(replica) AND entity = ?1 AND log_index <= ?2"
-        )
-        .run([.text(name), .unsigned(scrub.index.rawValue)])
-    }
-
-    /// Scans all of the replica's states and request keys.
-    private func names(of scrub: Scrub, _ replica: Int64) throws(JournalError) -> Set<[UInt8]> {
-        var names: Set<[UInt8]> = []
-        for table in ["entities", "request_keys"] {
-            let row = try connection.prepare("SELECT DISTINCT entity FROM \(table) WHERE replica = \(replica)")
-            while try row.step() {
-                let name = row.bytes(0)
-                if scrub.isOf(name) { names.insert(name) }
-            }
-        }
-        return names
-    }
-
-    /// Segments store a part of the entity's hash beside each position.
-    private func forgetHashes(_ entries: [LogIndex], of replica: Int64) throws(JournalError) {
-        index.forgetHashes(replica, of: entries)
-        var rest = entries[...]
-        while let first = rest.first {
-            guard var segment = try log.segment(replica, containing: first), segment.contains(replica, first) else {
-                rest = rest.dropFirst()
-                continue
-            }
-            let end = segment.end
-            for entry in rest.prefix(while: { $0 < end }) { segment.hashes[entry - segment.first] = 0 }
-            try rewrite(segment, keeping: segment.positions.indices)
-            rest = rest.drop { $0 < end }
-        }
     }
 
     // MARK: Compacting

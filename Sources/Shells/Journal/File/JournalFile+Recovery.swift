@@ -87,7 +87,7 @@ extension JournalFile {
             guard let group = recovering.groups[number] else { continue }
             group.checkpoint = checkpoint
             group.shard = checkpoint.restored
-            group.shard.work = try StateRows.work(of: number, checkpoint, connection)
+            (group.shard.work, group.shard.tombstones) = try StateRows.resident(of: number, checkpoint, connection)
             group.replica.base = LogPoint(checkpoint.point)
             group.replica.descriptor.configuration = checkpoint.point.configuration
             found += 1

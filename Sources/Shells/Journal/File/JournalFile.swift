@@ -49,7 +49,11 @@ public final class JournalFile {
     /// Whether rows that `reclaim` has yet to delete may contain erased data. True at the start, as a killed process
     /// may have erased something just before.
     var discardsHaveErasedData: Bool
+    /// Whether the table `scrubs` may have rows.
+    var hasScrubs: Bool
     var wipeTriedAt: Int64 = 0
+    /// As in `WipeState`.
+    var (isWipeBlocked, wipeCount) = (false, UInt64(0))
     /// Replicas that store parts of incoming checkpoints. Listed in `discards` until they are installed, so that a
     /// restart deletes them.
     var staged: [GroupID: Int64] = [:]
@@ -78,6 +82,7 @@ public final class JournalFile {
         nextReplica = row.nextReplica
         flushedThrough = row.flushedThrough
         discardsHaveErasedData = identity.starts.count > 1
+        hasScrubs = try connection.integer("SELECT count(*) FROM scrubs") != 0
         watch = FolderWatch(path: path, directory: directory, options.files)
     }
 
@@ -339,6 +344,7 @@ struct WriterStatements {
     let deleteKeys: Statement
     let replaceWork: Statement
     let deleteWork: Statement
+    let replaceErasure: Statement
     let replaceDiscard: Statement
 
     init(_ connection: Connection) throws(JournalError) {
@@ -364,6 +370,7 @@ struct WriterStatements {
         deleteKeys = try connection.prepare("DELETE FROM request_keys WHERE replica = ?1 AND log_index <= ?2")
         replaceWork = try connection.prepare(StateRows.replaceWork)
         deleteWork = try connection.prepare("DELETE FROM work WHERE replica = ?1 AND id = ?2")
+        replaceErasure = try connection.prepare(StateRows.replaceErasure)
         replaceDiscard = try connection.prepare(
             "INSERT OR REPLACE INTO discards (replica, before_index) VALUES (?1, ?2)")
     }

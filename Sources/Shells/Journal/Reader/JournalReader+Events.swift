@@ -220,29 +220,54 @@ extension JournalReader {
 
     // MARK: Erasure
 
-    /// A shard's entries that name an entity, and their request keys.
+    /// A shard's entries that name an entity, and their request keys. Of a long history only the newest entries.
     ///
     /// - Throws: `.corrupt` if an entry's checksum is wrong.
-    /// - Complexity: four bytes of hash per entry of the group, plus the entity's own entries.
+    /// - Complexity: at most four bytes of hash per entry of the group, plus the listed entries and the keys.
     public func traces(_ id: GroupID, of entity: [UInt8], through: LogIndex) throws(JournalError) -> ShardMachine.Traces
     {
         try reading(findsEntries: true) { () throws(JournalError) in
             guard let group = try group(id), let replica = group.replica else {
                 return ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: .zero)
             }
-            var traces = ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: group.first)
-            for (index, record) in try log.records(
-                of: entity, in: replica, group.first..<max(group.first, through.next))
-            {
-                traces.entries.append(index.rawValue)
-                if case .key(let key)? = record.request { traces.keys.append(key) }
-            }
-            // Keys outlive their trimmed entries.
+            // Keys outlive their entries, whether those are trimmed or not listed.
+            var (entries, keys): ([LogIndex], [[UInt8]]) = ([], [])
             let key = try connection.prepare(
                 "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1", [.text(entity)])
-            while try key.step() { traces.keys.append(key.bytes(0)) }
-            return traces
+            while try key.step() { keys.append(key.bytes(0)) }
+            let checkpoint = try checkpointRow(replica).point.index
+            let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
+            let isComplete = try log.forEachRecord(
+                hash: hash, in: replica, group.first..<max(group.first, through.next)
+            ) { index, record in
+                guard record.entity == entity else { return true }
+                entries.append(index)
+                if index > checkpoint, case .key(let key)? = record.request { keys.append(key) }
+                return index > checkpoint || entries.count < options.listedEntriesMax
+            }
+            let first = isComplete ? group.first : entries.last ?? group.first
+            if !isComplete { entries += try answeredEntries(of: entity, in: replica, group.first..<first) }
+            return ShardMachine.Traces(
+                through: through.rawValue, entries: entries.sorted().map(\.rawValue), keys: keys, first: first)
         }
+    }
+
+    /// An entity's entries whose answers the sessions of the checkpoint still have. Only a list in the erasure lets all
+    /// replicas blank the same answers.
+    private func answeredEntries(of entity: [UInt8], in replica: Int64, _ range: Range<LogIndex>) throws(JournalError)
+        -> [LogIndex]
+    {
+        var answered: [LogIndex] = []
+        let row = try connection.prepare("SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
+        while try row.step() {
+            answered += try StateRows.session(row).replies.map(\.reply.index).filter(range.contains)
+        }
+        var own: [LogIndex] = []
+        for index in answered.sorted() {
+            guard let entry = try log.entry(replica, index) else { continue }
+            if (try? EntryRecord(encoded: entry.payload))?.entity == entity { own.append(index) }
+        }
+        return own
     }
 }
 

@@ -113,16 +113,16 @@ extension JournalReader {
             let key = try connection.prepare(
                 "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
             while try key.step() { state.keys.append(try StateRows.key(key, replica)) }
-            state.work = try StateRows.work(of: replica, found, connection)
+            (state.work, state.tombstones) = try StateRows.resident(of: replica, found, connection)
             return WholeCheckpoint(point: found.point, state: state)
         }
     }
 
-    /// Checks that a replica's rows of work are sound and complete.
-    func checkWork(of replica: Int64) throws(JournalError) {
+    /// Checks that a replica's rows of work and of erased entities are sound and complete.
+    func checkResidentRows(of replica: Int64) throws(JournalError) {
         // A damaged checkpoint has a report of its own.
         guard let checkpoint = try? checkpointRow(replica) else { return }
-        _ = try StateRows.work(of: replica, checkpoint, connection)
+        _ = try StateRows.resident(of: replica, checkpoint, connection)
     }
 
     func checkpointRow(_ replica: Int64) throws(JournalError) -> CheckpointRow {

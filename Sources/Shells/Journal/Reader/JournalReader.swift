@@ -63,6 +63,7 @@ public final class JournalReader {
         let value: Value
         do throws(JournalError) {
             if ownsIndex, findsEntries { try readIndex() }
+            if let scrubs = statements.scrubs { log.scrubs = try UnfinishedScrub.all(scrubs) }
             value = try body()
         } catch {
             // A failed rollback of a read transaction loses nothing, and the original error matters more.
@@ -191,6 +192,8 @@ struct ReaderStatements {
     let checksum: Statement
     let entity: Statement
     let key: Statement
+    /// Nil for a file that no program with that table has opened.
+    let scrubs: Statement?
 
     /// The schema version.
     let version: Int
@@ -208,6 +211,7 @@ struct ReaderStatements {
             "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = ?1 AND entity = ?2")
         key = try connection.prepare(
             "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = ?1 AND entity = ?2 AND request_key = ?3")
+        scrubs = try connection.hasColumn("entity", in: "scrubs") ? try connection.prepare(UnfinishedScrub.select) : nil
     }
 }
 

@@ -1,4 +1,5 @@
 import HoldfastPrimitives
+import HoldfastShards
 import Synchronization
 
 /// Finds a replica's entries: their positions in the index in memory or in `segments`, then the rows by position.
@@ -14,6 +15,8 @@ final class LogLookup {
     private let segmentFirst: Statement
     /// The last segment read, as entries are mostly read in order.
     private var cached: Segment?
+    /// A reader gets the entries of these entities as they will be once they are overwritten.
+    var scrubs: [UnfinishedScrub] = []
 
     init(_ connection: Connection, _ index: PositionIndex) throws(JournalError) {
         self.connection = connection
@@ -41,10 +44,20 @@ final class LogLookup {
         guard try row.step() else { return nil }
         defer { row.reset() }
         guard row.integer(0) == replica, row.unsigned(1) == index.rawValue else { return nil }
-        guard let entry = JournalRow.entry(row) else {
+        guard var entry = JournalRow.entry(row) else {
             throw .corrupt(connection.path, "row \(position) of table `journal` is not a valid entry")
         }
+        if !scrubs.isEmpty, entry.type == .record, let record = try? EntryRecord(encoded: entry.payload),
+            isErased(record.entity, at: index, in: replica), let blank = BlankRecord.payload(erasing: entry.payload)
+        {
+            entry.payload = blank
+        }
         return entry
+    }
+
+    /// Whether an entry of this entity is still to be overwritten.
+    func isErased(_ entity: [UInt8], at index: LogIndex, in replica: Int64) -> Bool {
+        scrubs.contains { $0.replica == replica && index < $0.before && $0.isOf(entity) }
     }
 
     /// The entry at `index`; nil if there is none.
@@ -53,37 +66,39 @@ final class LogLookup {
         return try entry(replica, index, at: position)
     }
 
-    /// Every record of an entity, in order.
+    /// Calls `body` with the records whose entity has this hash, newest first, until it returns false.
     ///
-    /// - Complexity: four bytes of hash per entry of the replica, plus the entity's own entries.
-    func records(of entity: [UInt8], in replica: Int64, _ range: Range<LogIndex>) throws(JournalError) -> [(
-        index: LogIndex, record: EntryRecord
-    )] {
-        let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
-        var found: [(index: LogIndex, record: EntryRecord)] = []
-        // The writer's index first: positions move from it to segments, never back.
-        let run = index.run(replica)
-        func collect(_ run: PositionIndex.Run) throws(JournalError) {
-            for offset in run.positions.indices where run.hashes[offset] == hash {
+    /// - Returns: whether it has seen all.
+    /// - Complexity: four bytes of hash per entry in the range, plus the records.
+    func forEachRecord(
+        hash: UInt32, in replica: Int64, _ range: Range<LogIndex>, _ body: (LogIndex, EntryRecord) -> Bool
+    ) throws(JournalError) -> Bool {
+        // An entry may be found twice while it moves from the writer's index to a segment.
+        var end = range.upperBound
+        func visit(_ run: PositionIndex.Run) throws(JournalError) -> Bool {
+            for offset in run.positions.indices.reversed() where run.hashes[offset] == hash {
                 let index = run.first + offset
-                guard range.contains(index), found.last.map({ $0.index < index }) ?? true,
-                    let entry = try entry(replica, index, at: run.positions[offset]),
-                    entry.type == .record, let record = try? EntryRecord(encoded: entry.payload),
-                    record.entity == entity
+                guard index >= range.lowerBound, index < end,
+                    let entry = try entry(replica, index, at: run.positions[offset]), entry.type == .record,
+                    let record = try? EntryRecord(encoded: entry.payload)
                 else { continue }
-                found.append((index, record))
+                end = index
+                guard body(index, record) else { return false }
             }
+            return true
         }
+        // The writer's index first: positions move from it to segments, never back.
+        if let run = index.run(replica), try !visit(run) { return false }
         let segment = try connection.prepare(
-            Segment.select + " WHERE replica = \(replica) AND first_index < ?1 ORDER BY first_index",
+            Segment.select + " WHERE replica = \(replica) AND first_index < ?1 ORDER BY first_index DESC",
             [.unsigned(range.upperBound.rawValue)])
-        while try segment.step() {
+        defer { segment.reset() }
+        while try segment.step(), segment.unsigned(2) &+ segment.unsigned(3) > range.lowerBound.rawValue {
             // Most segments do not contain the entity, so their positions need not be decoded.
             guard !PositionCodec.offsets(of: hash, in: segment.borrowed(5)).isEmpty else { continue }
-            try collect(Segment(segment).run)
+            guard try visit(Segment(segment).run) else { return false }
         }
-        if let run { try collect(run) }
-        return found
+        return true
     }
 
     func lastSegment(_ replica: Int64) throws(JournalError) -> Segment? { try segment(segmentLast, replica) }

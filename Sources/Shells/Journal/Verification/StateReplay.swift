@@ -173,8 +173,8 @@ final class StateReplay {
         }
         let replayed = ReplayedEntity([UInt8](entity), from: first, of: shard.kind)
         apply(run, to: replayed, in: shard)
-        // An entity that rejected all commands has no row.
-        if replayed.revision > 0 { shard.entities[key] = replayed }
+        // An entity that has refused all commands, ever or since its erasure, has no row.
+        if replayed.revision >= first { shard.entities[key] = replayed }
     }
 
     private func apply(_ run: EventRun, to replayed: ReplayedEntity, in shard: ShardReplay) {

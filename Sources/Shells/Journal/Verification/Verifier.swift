@@ -248,6 +248,9 @@ final class Verifier {
         let name = row.borrowed(entity)
         if name.isEmpty, !row.isNull(metadata) { chain.forms.follow(metadata: row.bytes(metadata)) }
         guard !name.isEmpty, part.has(name) else { return }
+        if !reader.log.scrubs.isEmpty, reader.log.isErased(Array(name), at: index, in: replica) {
+            return replay.noteErased(replica)
+        }
         replay.add(
             replica, index, from: row.unsigned(first),
             version: row.isNull(version) ? 1 : UInt32(truncatingIfNeeded: row.integer(version)), entity: name,
@@ -326,7 +329,7 @@ final class Verifier {
                 if let replay, part.has(row.borrowed(0)) { replay.compare(entity, of: replica) }
             }
             replay?.endRows(of: replica)
-            do throws(JournalError) { try reader.checkWork(of: replica) } catch { found.note(error) }
+            do throws(JournalError) { try reader.checkResidentRows(of: replica) } catch { found.note(error) }
             found.sessions += try count(StateRows.sessionColumns, "sessions", replica) { row throws(JournalError) in
                 _ = try StateRows.session(row)
             }

@@ -175,7 +175,7 @@ extension Simulation {
         }
         for shard in watch.directory.shards where violation == nil {
             checkIDs(shard.group)
-            for floor in FormatVersion.second...FormatVersion.third { checkReplay(shard.group, floor: floor) }
+            for floor in FormatVersion.oldest...FormatVersion.newest { checkReplay(shard.group, floor: floor) }
         }
         if violation == nil { checkErasures() }
         for host in hosts where violation == nil && host.isRunning && !watch.isRemoved(host.node) { checkDisk(host) }
@@ -230,7 +230,7 @@ extension Simulation {
 
     /// Every checkpoint must equal a replay of the log: states, sessions, keys.
     ///
-    /// Checks those that store work as this format floor does, as replicas learn of a new floor at different entries.
+    /// Checks those that store work and erasures as this format floor does, as replicas learn of a new floor at different entries.
     private func checkReplay(_ group: GroupID, floor: UInt32) {
         let log = watch.log(group)
         let written = hosts.compactMap { host -> (host: SimulatedHost, disk: SimulatedDisk.Group)? in
@@ -243,8 +243,11 @@ extension Simulation {
             var machine = try ShardMachine(runtime: runtime, settings: scenario.settings.shard, restored: .newborn)
             var tables = SimulatedDisk.Tables()
             for (host, disk) in written {
-                let hasRows = ShardCheckpoint.workRows(in: disk.tables.meta) != nil
-                guard hasRows == (floor >= FormatVersion.third) else { continue }
+                let rows = ShardCheckpoint.rowCounts(in: disk.tables.meta)
+                let layout =
+                    rows.tombstones != nil
+                    ? FormatVersion.fourth : rows.work != nil ? FormatVersion.third : FormatVersion.second
+                guard layout == floor else { continue }
                 while machine.applied < disk.base.index {
                     _ = try machine.apply(log[Int(machine.applied.rawValue)])
                 }

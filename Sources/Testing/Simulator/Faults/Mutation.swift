@@ -193,6 +193,11 @@ public struct Mutation: Sendable {
         Mutation(
             "forget-channels", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
+        Mutation(
+            "erase-despite-proposals", .eraseDespiteProposals, 1,
+            "an erasure waits for messages that are only proposed",
+            load: .purses),
+        Mutation("erase-again", .eraseAgain, 1, "a repeated erasure gets the first receipt", load: .purses),
         Mutation("send-unnumbered", .sendUnnumbered, 2, "a message has one number in all attempts", load: .purses),
         Mutation(
             "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",

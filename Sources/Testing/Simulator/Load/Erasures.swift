@@ -12,13 +12,17 @@ final class Erasure {
     enum Stage: Hashable {
         /// The number of commands that are still to be sent, each with its own key.
         case using(Int)
+        /// Sets a timer that is due at about the time of the erasure.
+        case reminding
         case tracing
-        case erasing(traces: [UInt8])
+        case erasing
         /// A retry of the first command must not take effect.
         case retrying
         case reading
         /// Creates the entity again, whose revisions continue.
         case reviving
+        /// A late copy of the request must not erase the new entity.
+        case repeating
         case done
     }
 
@@ -27,6 +31,9 @@ final class Erasure {
     /// The highest revision that an answer had before the erasure.
     var lastSeen: UInt64 = 0
     var receipt: ErasureReceipt?
+    var traces: [UInt8] = []
+    /// Gifts that are still to race against the erasure.
+    var gifts = 2
     var isRevived = false
 
     init(number: Int, commands: Int) { (self.number, stage) = (number, .using(commands)) }
@@ -57,12 +64,20 @@ extension Simulation {
                     request: .key(Array("key-of-\(erasure.name)-\(offset)".utf8)), attempt: .again))
         }
         func question(_ topic: ShardQuestion.Topic) -> Request {
-            .shard(ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), topic: topic))
+            var question = ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), topic: topic)
+            if case .erase = topic, erasure.number == 0 { question.requestKey = Array("erasure".utf8) }
+            return .shard(question)
         }
         switch erasure.stage {
         case .using(let left): return command(left)
         case .tracing: return question(.traces(of: name))
-        case .erasing(let traces): return question(.erase(name, traces: traces))
+        case .reminding:
+            let payload = #"{"milliseconds":\#(230 + erasure.number * 10)}"#
+            return .command(
+                EntityCommand(
+                    kind: kind.name, entity: name, name: "remind", payload: Array(payload.utf8),
+                    request: .key(Array("reminder".utf8)), attempt: .again))
+        case .erasing, .repeating: return question(.erase(name, traces: erasure.traces))
         case .retrying: return command(1)
         case .reading:
             return .query(EntityQuery(kind: kind.name, entity: name, name: "", payload: [], consistency: .linearizable))
@@ -71,15 +86,27 @@ extension Simulation {
         }
     }
 
+    /// Sends a gift just after the request to erase its giver. Without a request id, a refusal leaves no entry.
+    func race(_ erasure: Erasure, on host: SimulatedHost) {
+        guard erasure.stage == .erasing, erasure.gifts > 0, chance(1, of: 2) else { return }
+        erasure.gifts -= 1
+        let gift = EntityCommand(
+            kind: runtime.name, entity: Array(erasure.name.utf8), name: "give",
+            payload: Array(#"{"cents":2,"to":"c0"}"#.utf8), request: nil)
+        let token = operatorTasks.newToken()
+        turn(host) { $0.request(.command(gift), token: token) }
+    }
+
     /// - Returns: whether all steps are done.
     func advance(_ erasure: Erasure, by response: Response) -> Bool {
         switch (erasure.stage, response) {
         case (.using(let left), .committed(let committed)):
             erasure.lastSeen = max(erasure.lastSeen, committed.revision)
-            erasure.stage = left > 1 ? .using(left - 1) : .tracing
+            erasure.stage = left > 1 ? .using(left - 1) : .reminding
         case (.using(let left), .answered):
-            erasure.stage = left > 1 ? .using(left - 1) : .tracing
-        case (.tracing, .document(let body)): erasure.stage = .erasing(traces: body)
+            erasure.stage = left > 1 ? .using(left - 1) : .reminding
+        case (.reminding, .committed): erasure.stage = .tracing
+        case (.tracing, .document(let body)): (erasure.traces, erasure.stage) = (body, .erasing)
         case (.erasing, .document(let body)):
             guard let receipt = try? JSON.decode(ErasureReceipt.self, from: body) else {
                 fail("an erasure was answered with \(body.text)")
@@ -93,7 +120,6 @@ extension Simulation {
             erasure.stage = .retrying
         case (.erasing, .failed(let failure)):
             log("\(erasure.name) is not erased: \(failure.failure.message)")
-            erasure.stage = .tracing
         case (.retrying, .failed(let failure)) where failure.failure.code == .erased: erasure.stage = .reading
         // An owner that does not know yet that it was deposed may give the first answer again. The next owner must not.
         case (.retrying, .committed(let committed)) where committed.index < erasure.receipt!.index: break
@@ -111,6 +137,11 @@ extension Simulation {
                 fail("an entity that was erased at revision \(erasedAt) continues at \(committed.revision)")
             }
             erasure.isRevived = true
+            erasure.stage = .repeating
+        case (.repeating, .document(let body)):
+            if (try? JSON.decode(ErasureReceipt.self, from: body))?.index != erasure.receipt!.index {
+                fail("a repeated request has erased \(erasure.name) again")
+            }
             erasure.stage = .done
         default: log("\(erasure.name), \(erasure.stage), gets: \(response)")
         }

@@ -180,8 +180,7 @@ extension Simulation {
             if case .key(let key)? = record.request { traces.keys.append(key) }
         }
         traces.keys += group?.tables.keys.keys.filter { $0.entity == entity }.map(\.key) ?? []
-        guard let body = try? JSON.encode(traces) else { return }
-        turn(host) { $0.readEnded(load.token, .document(body)) }
+        turn(host) { [traces] in $0.tracesRead(load.token, traces) }
     }
 
     /// Whether every reader has received all committed events.

@@ -101,6 +101,7 @@ extension Simulation {
         operatorTasks.open[position].token = token
         operatorTasks.open[position].sent = now
         turn(host) { $0.request(request, token: token) }
+        if case .erase(let number) = task.goal, host.isResponsive { race(erasures[number], on: host) }
     }
 
     private func request(for goal: OperatorTasks.Goal) -> Request? {

@@ -229,7 +229,7 @@ private struct PurseBook {
         if sum != earned || underWay != 0 {
             problem =
                 "\(earned) cents were earned, \(sum) are there and \(underWay) under way after everything has been delivered"
-        } else if let lost = armed.first {
+        } else if let lost = armed.first(where: { !Simulation.isErasable($0.key) }) {
             problem = "the bell of \(lost.key.text) at \(lost.value) never rang"
         } else if openEffects.values.contains(where: { $0 != 0 }) {
             problem = "an effect was not concluded once"

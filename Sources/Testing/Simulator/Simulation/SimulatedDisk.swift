@@ -75,6 +75,7 @@ struct SimulatedDisk {
         var keysForgottenThrough: LogIndex = .zero
         var meta: [UInt8] = []
         var work: [UInt64: WorkItem] = [:]
+        var tombstones: [UInt64: TombstoneRow] = [:]
         var term: Term = .zero
         var checksum: UInt64 = 0
     }
@@ -197,7 +198,7 @@ struct SimulatedDisk {
                 sessions: tables.sessions.sortedValues,
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
-            shard.work = Array(tables.work.values)
+            (shard.work, shard.tombstones) = (Array(tables.work.values), tables.tombstones.sortedValues)
             recovered.append(
                 RecoveredGroup(
                     descriptor: group.descriptor, log: log, shard: shard,
@@ -349,6 +350,7 @@ extension SimulatedDisk.Tables {
         meta = checkpoint.meta
         for id in checkpoint.workRemoved { work[id] = nil }
         for item in checkpoint.work { work[item.id] = item }
+        for row in checkpoint.tombstones { tombstones[row.entity] = row }
         term = checkpoint.term
         checksum = checkpoint.checksum
     }
@@ -359,7 +361,7 @@ extension SimulatedDisk.Tables {
             index: index, term: term, checksum: checksum, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
         checkpoint.entities = sortedStates.map { EntityRow(entity: $0.key, stored: $0.value) }
-        checkpoint.work = work.sortedValues
+        (checkpoint.work, checkpoint.tombstones) = (work.sortedValues, tombstones.sortedValues)
         checkpoint.sessions = sessions.sortedValues
         checkpoint.keys = keys.values.sorted { ($0.reply.index, $0.reply.term) < ($1.reply.index, $1.reply.term) }
         return checkpoint

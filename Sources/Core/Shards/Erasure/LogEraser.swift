@@ -1,0 +1,234 @@
+import DequeModule
+import HoldfastEntities
+import HoldfastJSON
+package import HoldfastPrimitives
+
+/// Removes erased entities from a log while it is copied, and appends the erasures that the copy lacks.
+///
+/// Whether an entry belongs to an erased entity or to a later one of that id depends on the entries after it. So the log
+/// is read twice: `survey` gets the checkpoint that it begins with and every entry, then `strip` and `pass` get them again.
+package struct LogEraser {
+    /// Erasures that are known from elsewhere, and may have happened after the log was saved.
+    private let listed: [UInt64: ErasedEntity]
+    private let listPepper: UniqueID?
+
+    // What the survey has found.
+    private var own = TombstoneTable()
+    private var work: WorkTable?
+    private var lives: [[UInt8]: Life] = [:]
+    /// Erasures in entries after the end of the copy.
+    private var later: [Erasure] = []
+    private var laterKeys: [UInt64] = []
+
+    private var found: [[UInt8]: Found] = [:]
+    private var end = LogIndex.zero
+    private var lastRecord: [UInt8]?
+    /// Whether the copy differs from the log so far.
+    package private(set) var hasChanged = false
+
+    /// How far the log goes for a listed entity.
+    private struct Life {
+        var revision: UInt64 = 0
+        var index = LogIndex.zero
+    }
+
+    /// The newest entries and keys of an entity whose erasure is appended.
+    private struct Found {
+        var entries: Deque<LogIndex> = []
+        var keys: Deque<[UInt8]> = []
+        var isPartial = false
+    }
+
+    /// No shard with the default settings remembers more keys.
+    private static let keysMax = ShardSettings().keysMax
+
+    /// - Parameter erased: from the shard's `ErasurePage`s.
+    package init(_ erased: [ErasedEntity], pepper: UniqueID?) {
+        listPepper = pepper
+        listed = Dictionary(erased.compactMap { one in UInt64(one.entity, radix: 16).map { ($0, one) } }) {
+            $1.revision > $0.revision ? $1 : $0
+        }
+        work = listed.isEmpty ? nil : try? WorkTable(StoredWork(), rows: [], pepper: nil)
+    }
+
+    private func listing(of entity: [UInt8]) -> ErasedEntity? {
+        guard let listPepper, !listed.isEmpty, !entity.isEmpty else { return nil }
+        return listed[Erasure.hash(entity, listPepper)]
+    }
+
+    // MARK: The survey
+
+    /// Notes the complete checkpoint with which a trimmed log begins.
+    package mutating func survey(_ state: ShardCheckpoint) throws(MalformedBytes) {
+        let meta = try ShardMeta(json: state.meta)
+        own = meta.tombstones
+        try own.restore(state.tombstones)
+        guard !listed.isEmpty else { return }
+        work = try WorkTable(meta.work, rows: state.work, pepper: own.pepper)
+        for row in state.entities { note(row.entity, revision: row.revision, at: state.index) }
+        for row in state.keys { note(row.entity, revision: row.reply.revision, at: row.reply.index) }
+        for item in meta.work.items + state.work { note(Array(item.entity.utf8), revision: 0, at: state.index) }
+    }
+
+    /// Notes the next entry.
+    /// - Parameter isCopied: false after the end of the copy. Data that was erased there is missing before it, too.
+    package mutating func survey(_ entry: Entry, isCopied: Bool) {
+        guard entry.type == .record else {
+            if isCopied { work?.begin(epoch: entry.term.epoch) }
+            return
+        }
+        // Without a list only erasures matter, and their records have no entity.
+        if listed.isEmpty, entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.entity.isEmpty }) != true { return }
+        if isCopied, let blank = BlankRecord(entry.payload) { work?.skip(Int(blank.works)) }
+        guard let record = try? EntryRecord(encoded: entry.payload) else { return }
+        let actions = record.actions
+        for action in actions {
+            switch action {
+            case .erase(let erasure) where isCopied:
+                own.add(erasure, at: entry.index, term: entry.term)
+                _ = work?.removeAll(of: erasure)
+            case .erase(var erasure):
+                erasure.keys += exchange(&laterKeys, with: [])
+                later.append(erasure)
+            case .erasedKeys(let keys) where !isCopied: laterKeys += keys.hashes
+            default: break
+            }
+        }
+        guard isCopied else { return }
+        work?.apply(actions, of: record.entity, in: entry.index, at: record.recordedAt, changed: { _ in }) { _ in }
+        guard listing(of: record.entity) != nil else { return }
+        let count = UInt64(EventArray.count(record.events) ?? 0)
+        note(record.entity, revision: record.firstRevision &+ count &- 1, at: entry.index)
+    }
+
+    private mutating func note(_ entity: [UInt8], revision: UInt64, at index: LogIndex) {
+        guard listing(of: entity) != nil else { return }
+        let life = lives[entity] ?? Life()
+        lives[entity] = Life(revision: max(life.revision, revision), index: max(life.index, index))
+    }
+
+    /// Why a listed entity is restored all the same.
+    package enum Obstacle: Sendable {
+        /// It has events after the erasure's revision, and the log lacks that erasure: the list is from another history.
+        case laterEvents
+        /// Erasing it would lose messages that it has sent, as it would in a running cluster.
+        case messagesUnderWay
+    }
+
+    private enum Verdict {
+        /// The log has the erasure, or there is none.
+        case leave
+        case erase(ErasedEntity)
+        case keep(Obstacle)
+    }
+
+    private func verdict(on entity: [UInt8]) -> Verdict {
+        guard let listing = listing(of: entity), let life = lives[entity] else { return .leave }
+        if let last = own.lastErasure(of: entity), last.revision >= listing.revision {
+            // Without events in between, two erasures have the same revision.
+            guard last.revision == listing.revision, life.revision <= last.revision, life.index > last.index,
+                listing.index ?? .zero > life.index
+            else { return .leave }
+        }
+        guard life.revision <= listing.revision else { return .keep(.laterEvents) }
+        return work?.hasMessagesUnderWay(from: entity) == true ? .keep(.messagesUnderWay) : .erase(listing)
+    }
+
+    /// The listed entities that are not erased, once the survey is complete.
+    package var kept: [(entity: [UInt8], obstacle: Obstacle)] {
+        lives.keys.sorted { $0.lexicographicallyPrecedes($1) }.compactMap { entity in
+            if case .keep(let obstacle) = verdict(on: entity) { (entity, obstacle) } else { nil }
+        }
+    }
+
+    private func isToBeErased(_ entity: [UInt8]) -> Bool {
+        if case .erase = verdict(on: entity) { true } else { false }
+    }
+
+    // MARK: The copy
+
+    /// How many listed entities were removed.
+    package var count: Int { found.count }
+
+    /// Removes erased entities from the checkpoint with which a trimmed log begins.
+    package mutating func strip(_ state: inout ShardCheckpoint) throws(MalformedBytes) {
+        let erased = Set(lives.keys.filter(isToBeErased))
+        guard !erased.isEmpty else { return }
+        hasChanged = true
+        for entity in erased { found[entity] = Found() }
+        for row in state.keys { found[row.entity]?.keys.append(row.key) }
+        state.entities.removeAll { erased.contains($0.entity) }
+        state.keys.removeAll { erased.contains($0.entity) }
+        state.work.removeAll { erased.contains(Array($0.entity.utf8)) }
+        var meta = try ShardMeta(json: state.meta)
+        meta.work.items.removeAll { erased.contains(Array($0.entity.utf8)) }
+        if meta.work.rows != nil { meta.work.rows = state.work.count }
+        meta.quarantines = meta.quarantines.filter { !erased.contains(Array($0.utf8)) }
+        state.meta = meta.json()
+    }
+
+    /// The payload to write for the next entry.
+    package mutating func pass(_ entry: Entry) -> [UInt8] {
+        end = entry.index
+        guard entry.type == .record else { return entry.payload }
+        lastRecord = entry.payload
+        guard !lives.isEmpty || !own.isEmpty, let record = try? EntryRecord(encoded: entry.payload),
+            !record.entity.isEmpty
+        else { return entry.payload }
+        let isListed = isToBeErased(record.entity)
+        // The log may have been saved between an erasure and the overwriting of its entries.
+        guard isListed || entry.index < own.lastErasure(of: record.entity)?.index ?? .zero,
+            let blank = BlankRecord.payload(erasing: entry.payload)
+        else { return entry.payload }
+        hasChanged = true
+        guard isListed else { return blank }
+        var traces = found.removeValue(forKey: record.entity) ?? Found()
+        traces.entries.append(entry.index)
+        if traces.entries.count > ShardMachine.Traces.listedMax {
+            traces.entries.removeFirst()
+            traces.isPartial = true
+        }
+        if case .key(let key)? = record.request { traces.keys.append(key) }
+        if traces.keys.count > Self.keysMax { traces.keys.removeFirst() }
+        found[record.entity] = traces
+        return blank
+    }
+
+    /// Records to append: without them a replica would consider erased entries a gap.
+    package func records() -> [[UInt8]] {
+        var erasures = later.map { erasure in
+            var erasure = erasure
+            erasure.entries = Erasure.differences(erasure.indexes.filter { $0 <= end })
+            erasure.first = erasure.first.map { min($0, end.next.rawValue) }
+            return erasure
+        }
+        let pepper = own.pepper ?? later.last?.pepper ?? listPepper ?? .zero
+        for (entity, traces) in found.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+            guard let listing = listing(of: entity) else { continue }
+            var keys = Set(traces.keys.map { Erasure.hash(entity, key: $0, pepper) })
+            if pepper == listPepper { keys.formUnion(listing.keys.compactMap { UInt64($0, radix: 16) }) }
+            erasures.append(
+                Erasure(
+                    entity: Erasure.hash(entity, pepper), pepper: pepper, revision: listing.revision,
+                    entries: Erasure.differences(Array(traces.entries)), keys: keys.sorted(),
+                    first: traces.isPartial ? traces.entries.first?.rawValue : nil))
+        }
+        let last = lastRecord.flatMap { payload in
+            BlankRecord(payload).map { ($0.recordedAt, $0.age ?? .zero, $0.version) }
+                ?? (try? EntryRecord(encoded: payload)).map {
+                    ($0.recordedAt, $0.details?.age ?? .zero, $0.details?.version ?? 1)
+                }
+        }
+        let (recordedAt, age, version) = last ?? (WallTime(milliseconds: 0), .zero, 1)
+        let actions = erasures.flatMap { erasure in
+            var erasure = erasure
+            let parts = erasure.takeExcessKeys()
+            return parts + [.erase(erasure)]
+        }
+        return actions.compactMap { action in
+            guard let json = try? Action.json(of: [action]) else { return nil }
+            let details = EntryRecord.Details(age: age, version: version, salt: .random(), actions: json)
+            return EntryRecord(at: recordedAt, details: details).encoded()
+        }
+    }
+}

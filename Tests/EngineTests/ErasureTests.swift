@@ -1,0 +1,106 @@
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+/// What the engine says about an erasure or a drop stays true.
+@Suite struct ErasureTests {
+    private let cluster: ThreeEngines
+    private let entity = Array("a".utf8)
+
+    init() throws {
+        cluster = try ThreeEngines(KindRuntime(EffectTests.Shop.self), shards: 1)
+        cluster.performs = { engine, outputs in
+            for read in outputs.reads {
+                engine.tracesRead(
+                    read.token, .init(through: read.through.rawValue, entries: [], keys: [], first: .zero))
+            }
+            return !outputs.reads.isEmpty
+        }
+    }
+
+    private func answer(_ request: Request, within span: Span = .zero) throws -> Response {
+        let token = cluster.ask(request)
+        try cluster.pass(span)
+        return try #require(cluster.responses[token])
+    }
+
+    private func question(_ topic: ShardQuestion.Topic) -> Request {
+        .shard(ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, topic: topic))
+    }
+
+    private func document<Value: Decodable>(_ topic: ShardQuestion.Topic) throws -> Value {
+        guard case .document(let body) = try answer(question(topic)) else { throw LoneNode.Unanswered() }
+        return try JSON.decode(Value.self, from: body)
+    }
+
+    private func send(_ name: String, _ payload: String = "{}") throws {
+        let command = EntityCommand(
+            kind: EffectTests.Shop.kind, entity: entity, name: name, payload: Array(payload.utf8), request: nil)
+        guard case .committed = try answer(.command(command)) else { throw LoneNode.Unanswered() }
+    }
+
+    private func erasure() throws -> ShardQuestion.Topic {
+        let traces: ShardMachine.Traces = try document(.traces(of: entity))
+        return .erase(entity, traces: try JSON.encode(traces))
+    }
+
+    @Test(arguments: [true, false]) func `a change that is proposed and not confirmed has an unknown outcome`(
+        isErasure: Bool
+    ) throws {
+        try send(isErasure ? "sold" : "sell", isErasure ? "{}" : #"{"isTold":true}"#)
+        let topic = isErasure ? try erasure() : .settle(work: 1, isDropped: true)
+        cluster.loses = { _, message in if case .raft = message { true } else { false } }
+        guard case .failed(let failure) = try answer(question(topic), within: .seconds(3)) else {
+            throw LoneNode.Unanswered()
+        }
+        #expect(failure.outcome == .unknown && !failure.failure.message.contains("nothing happened"))
+    }
+
+    @Test func `a late copy of a request does not erase what was written since`() throws {
+        try send("sold")
+        let request = try erasure()
+        let first: ErasureReceipt = try document(request)
+        try send("sold")
+        #expect(try document(request) == first)
+        #expect(try (document(erasure()) as ErasureReceipt).revision == first.revision + 2)
+    }
+
+    @Test func `a node is clean only once its files are`() throws {
+        var blocked = WipeState()
+        (blocked.isPending, blocked.isBlocked) = (true, true)
+        cluster.engines[1].wipeReported(blocked)
+        try send("sold")
+        let receipt: ErasureReceipt = try document(erasure())
+        func progress() throws -> ErasureProgress {
+            for _ in 1...3 {
+                let _: ErasureProgress = try document(.erasure(at: receipt.index))
+                try cluster.pass(.milliseconds(200))
+            }
+            return try document(.erasure(at: receipt.index))
+        }
+        let held = try progress()
+        #expect(held.clean == [NodeID(1), NodeID(3)] && held.pending.map { $0.reason.contains("sqlite3") } == [true])
+        // The files were clean in between, and another erasure has followed.
+        blocked.count += 1
+        cluster.engines[1].wipeReported(blocked)
+        #expect(try progress().pending.isEmpty)
+    }
+
+    @Test func `a node without a replica is pending until it says that it has none`() {
+        var wipes = Wipes()
+        let (node, group, index) = (NodeID(4), GroupID(1), LogIndex(9))
+        #expect(wipes.obstacle(on: node, to: index, in: group, isReplica: false) != nil)
+        let report = WipeReport(group: group, index: index, hasReplica: false)
+        wipes.check(report, for: NodeID(1), batches: 2, now: .zero)
+        #expect(wipes.tick(batches: 1, now: .zero).isEmpty, "the batch that gives up its replica is not durable yet")
+        #expect(wipes.tick(batches: 2, now: .zero).map(\.report) == [report])
+        wipes.heard(report, from: node)
+        #expect(wipes.obstacle(on: node, to: index, in: group, isReplica: false) == nil)
+        #expect(wipes.obstacle(on: node, to: index, in: group, isReplica: true) != nil, "it has got one since")
+    }
+}
