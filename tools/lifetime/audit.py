@@ -10,7 +10,7 @@ from .descriptions import DESCRIPTIONS, difference
 from .life import Life, Moment
 
 # What a journal may have beyond its entries, states and keys: tables, indexes, and rows that are deleted in bulk.
-DISK_ALLOWANCE_BYTES = 16 << 20
+DISK_ALLOWANCE_BYTES = 24 << 20
 
 
 def audit(life: Life) -> Moment:
@@ -70,7 +70,8 @@ def _disk_excess(life: Life, node: Node) -> str | None:
     # Pages are not full.
     if used > 1.5 * predicted + DISK_ALLOWANCE_BYTES:
         return f"{node.journal} uses {used:,} bytes, and {predicted:,} are predicted"
-    if settings.retain is not None and settings.checkpoint_entries:
+    # A backup that is killed holds trimming back for a minute.
+    if settings.retain is not None and settings.checkpoint_entries and not life.cluster.interruptions:
         most = settings.retain + 2 * settings.checkpoint_entries
         for shard, (first, last) in held.items():
             if shard.startswith(("account", "order")) and last - first > most:

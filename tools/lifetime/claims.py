@@ -101,7 +101,7 @@ def choices_are_kept(life: Life) -> None:
             return f"the members are {list(members.values())}, and the nodes are at {life.cluster.addresses}"
         for node in life.cluster.nodes:
             member = members[node.address]
-            if member.get("zone") != node.zone or (member["name"] != node.name and node not in life.unnamed):
+            if member.get("zone") != node.zone or (member["name"] != node.name and node.is_named):
                 return f"a node runs with --name {node.name} in the zone {node.zone}, and is listed as {member}"
         owners = {shard["shard"]: shard.get("owner") for shard in status["shards"]}
         for shard, node in life.pins.items():

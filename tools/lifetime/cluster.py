@@ -9,7 +9,7 @@ import shlex
 import signal
 import sqlite3
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +36,8 @@ class Node(Service):
         self.port = port
         self.gateway = Gateway(http_port, judge.patience)
         self.zone = zone
+        # Whether the cluster is to know it by its name.
+        self.is_named = True
         self.program = program
 
     @property
@@ -84,7 +86,7 @@ class Cluster:
         return self._ports.take([port for node in self.nodes for port in (node.port, node.gateway.port)])
 
     def options(self, node: Node, seeds: Sequence[Node] | None = None) -> list[str]:
-        words = ["--data", node.folder, "--name", node.name, "--listen", node.address]
+        words = ["--data", node.folder, "--listen", node.address, *(["--name", node.name] if node.is_named else [])]
         words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
         words += ["--zone", node.zone] if node.zone else []
         seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds
@@ -158,13 +160,14 @@ class Cluster:
         return self._repeat(lambda: self.attempt(command, *words), is_done)
 
     def _repeat(self, attempt: Callable[[], Result], is_done: Callable[[], object] = lambda: False) -> Result:
-        limit = time.monotonic() + self.judge.patience
+        limit, may_have_happened = time.monotonic() + self.judge.patience, False
         while True:
             result = attempt()
-            may_have_happened = result.code in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL)
+            is_temporary = result.code in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL)
+            may_have_happened |= is_temporary
             if result.code == 0 or (may_have_happened and is_done()):
                 return result
-            if not may_have_happened or time.monotonic() > limit:
+            if not is_temporary or time.monotonic() > limit:
                 self.judge.fail("operations-succeed", str(result))
             time.sleep(0.2)
 
@@ -195,6 +198,9 @@ class Cluster:
     def members(self) -> list[Any]:
         return [member for member in self.status()["members"] if member["status"] != "removed"]
 
+    def is_member(self, number: int | None) -> bool:
+        return any(member["node"] == number for member in self.members())
+
     def number(self, node: Node) -> int | None:
         """Of the newest member at its address."""
         return max((int(each["node"]) for each in self.members() if each["address"] == node.address), default=None)
@@ -207,7 +213,7 @@ class Cluster:
                 ends[shard] = max(ends.get(shard, 0), last)
         return ends
 
-    def trimmable(self, ends: dict[str, int]) -> dict[str, int]:
+    def trimmable(self, ends: Mapping[str, int]) -> dict[str, int]:
         """The last entry of each shard that retention may have taken."""
         retain = self.settings.retain
         return {shard: 0 if retain is None else max(0, last - retain) for shard, last in ends.items()}

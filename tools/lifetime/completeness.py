@@ -6,8 +6,8 @@ from pathlib import Path
 
 _PACKAGE = Path(__file__).parent
 _REFERENCE = _PACKAGE.parent.parent / "docs" / "reference"
-# The first argument of these is a command.
-_RUNNERS = {"run", "look", "attempt", "operate", "operate_on_files", "line"}
+# These are called with the name of a command.
+_RUNNERS = {"run", "look", "attempt", "operate", "operate_on_files", "line", "_make"}
 
 
 def _offered() -> set[str]:
@@ -30,8 +30,8 @@ def _used() -> set[str]:
         tree = ast.parse(path.read_text())
         used |= {text for text in _texts(tree) if text.startswith("--") and path.name != "__main__.py"}
         for node in ast.walk(tree):
-            if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in _RUNNERS:
-                used |= _texts(node.args[0]) if node.args else set()
+            if isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in _RUNNERS:
+                used |= _texts(node)
     return used
 
 

@@ -8,7 +8,7 @@ from .cluster import Cluster, Node
 from .customers import Customers
 from .model import Cut, Entity, Model
 from .plan import Settings
-from .processes import Ports
+from .processes import Ports, Result
 from .receiver import Receiver
 from .verdict import Judge
 from .workers import Worker
@@ -22,13 +22,15 @@ class Moment:
     cut: Cut
 
 
-@dataclass(frozen=True)
+@dataclass
 class Backup:
     path: str
     cut: Cut
     # The moments that `--until` may name.
     moments: list[Moment]
     is_paused: bool
+    said: Result
+    is_checked: bool = False
 
 
 @dataclass
@@ -73,8 +75,8 @@ class Life:
         self.moments: list[Moment] = []
         # What the operator has set.
         self.pins: dict[str, Node] = {}
+        self.pinning = threading.Lock()
         self.is_paused = False
-        self.unnamed: set[Node] = set()
         # Whether receipts cannot arrive, so that a paid order cannot be erased.
         self.are_receipts_held = False
         # Payments whose receipts an operator has dropped or paused.

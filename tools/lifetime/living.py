@@ -15,6 +15,7 @@ from .audit import audit, audit_followers, last_audit
 from .life import Crowd, Life
 from .model import CLOSED, Entity
 from .operations import OPERATIONS, UNTROUBLED
+from .operations.copies import check_backups
 from .operations.entities import pause_or_resume_effects
 from .plan import Plan, Repertoire, Step
 from .processes import in_background, shell
@@ -81,6 +82,7 @@ def take(life: Life, step: Step) -> None:
     if visits:
         life.crowd.is_over.wait(began + STEP_SECONDS_MIN - time.monotonic())
     audit(life)
+    check_backups(life)
     if life.dice.random() < 0.15:
         audit_followers(life)
 

@@ -42,7 +42,7 @@ def _transfer(life: Life, dice: random.Random, account: Entity, others: list[Ent
     # The bank itself compares ids as texts, and refuses a transfer to a twin.
     receiver = CLOSED if dice.random() < 0.1 else dice.choice(others).id
     life.customers.send(
-        account, "transfer", {"cents": dice.randint(1, 200), "to": receiver}, insists=dice.random() < 0.5
+        account, "transfer", {"cents": dice.randint(1, 100), "to": receiver}, insists=dice.random() < 0.5
     )
 
 
@@ -61,10 +61,15 @@ def _erase(life: Life, dice: random.Random, entity: Entity) -> None:
 
 
 def _visit(life: Life, dice: random.Random, actions: list[Action], length: int) -> None:
-    """Does some of the actions, often two at once."""
+    """Does some of the actions, often several within a few milliseconds."""
+
+    def soon(action: Action) -> None:
+        time.sleep(dice.uniform(0, dice.choice([0.001, 0.004, 0.016])))
+        action()
+
     for _ in range(length):
-        count = dice.choice([1, 2]) if life.cluster.is_upgraded else 1
-        at_once(*dice.choices(actions, k=count))
+        count = dice.choice([1, 2, 3]) if life.cluster.is_upgraded else 1
+        at_once(*(functools.partial(soon, action) for action in dice.sample(actions, count)))
 
 
 def payments(life: Life, dice: random.Random) -> None:

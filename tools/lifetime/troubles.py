@@ -8,8 +8,10 @@ import time
 from collections.abc import Callable, Iterator
 
 from . import claims
-from .cluster import Node
+from .cluster import UNAVAILABLE, Node
 from .life import Life
+from .operations.copies import take_backup
+from .operations.members import pin
 from .receiver import FAILED_AFTERWARDS, NOBODY_THERE, TAKEN
 from .workers import JAM
 
@@ -104,6 +106,25 @@ def failing_receivers(life: Life, dice: random.Random) -> None:
     JAM.unlink()
 
 
+def a_backup(life: Life, dice: random.Random) -> None:
+    """The daily one does not know what else is going on."""
+    time.sleep(dice.uniform(0, 1.5))
+    if life.cluster.is_upgraded:
+        take_backup(life)
+
+
+def a_second_operator(life: Life, dice: random.Random) -> None:
+    """Who moves a shard, or compares the replicas."""
+    with _victims(life, dice, 1) as nodes:
+        if not nodes or not life.cluster.is_upgraded:
+            return
+        if dice.random() < 0.6:
+            pin(life, dice, nodes[0])
+            return
+    verified = life.cluster.run("journal verify", *life.cluster.connection())
+    life.judge.expect("verified", verified.code in (0, UNAVAILABLE), str(verified))
+
+
 TROUBLES: dict[Callable[[Life, random.Random], None], int] = {
     a_crash: 5,
     a_power_cut: 1,
@@ -113,4 +134,6 @@ TROUBLES: dict[Callable[[Life, random.Random], None], int] = {
     an_absent_worker: 4,
     a_hanging_worker: 1,
     failing_receivers: 1,
+    a_backup: 3,
+    a_second_operator: 3,
 }

@@ -17,8 +17,6 @@ from ..model import Cut, Entity
 from ..processes import Result, shell
 from .members import begin_again, grow_to
 
-_PATIENT = ("--timeout", "60")
-
 
 def _terms(life: Life) -> list[object]:
     return [(shard.get("term"), shard["voters"]) for shard in life.cluster.status()["shards"]]
@@ -39,46 +37,54 @@ def _check_copy(life: Life, database: str, cut: Cut, trimmed: Mapping[str, int])
     life.judge.expect("backup-complete", not problem, f"{database} is called verified, and {problem}")
 
 
-def _take_backup(life: Life, path: str) -> tuple[Result, float]:
-    """Returns what the command said, and when it began."""
+def take_backup(life: Life) -> None:
+    path, moments, is_paused = f"backup{life.customers.number()}", list(life.moments), life.is_paused
     limit = time.monotonic() + life.judge.patience
     while True:
         terms, began = _terms(life), time.monotonic()
-        result = life.cluster.attempt("cluster backup", "--to", path, *life.cluster.connection(), *_PATIENT)
+        result = life.cluster.attempt("cluster backup", "--to", path, *life.cluster.connection(), "--timeout", 60)
         # One that is killed leaves a whole backup, or nothing.
         if result.code == 0 or (result.code == -signal.SIGKILL and os.path.exists(path)):
-            return result, began
+            break
         if time.monotonic() > limit:
             life.judge.fail("backup-succeeds", str(result))
         if not life.is_troubled:
             time.sleep(1)
             life.judge.expect("backup-succeeds", terms != _terms(life), f"no owner has changed, and {result}")
+    shards = json.loads(Path(path, "manifest.json").read_text())["shards"]
+    cut = Cut({shard["shard"]: shard["index"] for shard in shards}, began, time.monotonic())
+    life.backups.append(Backup(path, cut, moments, is_paused, result))
+
+
+def check_backups(life: Life) -> None:
+    for backup in life.backups:
+        if backup.is_checked:
+            continue
+        backup.is_checked, database = True, f"{backup.path}/shards.db"
+        _check_copy(life, database, backup.cut, life.cluster.trimmable(backup.cut.entries))
+        if said := re.search(r"with ([\d,]+) entr", backup.said.output):
+            held = sum(last - first + 1 for first, last in _extents(database))
+            is_true = int(said[1].replace(",", "")) == held
+            life.judge.expect("backup-complete", is_true, f"{backup.path} has {held} entries, and {backup.said}")
+
+
+def _extents(database: str) -> list[tuple[int, int]]:
+    return query(database, "SELECT first_index, last_index FROM shard_status WHERE shard != 'directory'")
 
 
 def back_up(life: Life) -> None:
-    path, moments = f"backup{life.customers.number()}", list(life.moments)
     time.sleep(life.dice.uniform(0, 1))
-    result, began = _take_backup(life, path)
-    manifest = json.loads(Path(path, "manifest.json").read_text())
-    cut = Cut({shard["shard"]: shard["index"] for shard in manifest["shards"]}, began, time.monotonic())
-    life.crowd.end()
-    database = f"{path}/shards.db"
-    # The nodes went on trimming while they were copied.
-    _check_copy(life, database, cut, life.cluster.trimmable(life.cluster.log_ends()))
-    if said := re.search(r"with ([\d,]+) entr", result.output):
-        [(held,)] = query(database, "SELECT sum(last_index - first_index + 1) FROM shard_status WHERE group_id > 0")
-        is_true = int(said[1].replace(",", "")) == held
-        life.judge.expect("backup-complete", is_true, f"{path} has {held} entries, and {result}")
+    take_backup(life)
     if life.dice.random() < 0.3:
-        verified = life.cluster.run("journal verify", "--from", path)
+        verified = life.cluster.run("journal verify", "--from", life.backups[-1].path)
         life.judge.expect("verified", verified.code == 0, str(verified))
-    life.backups.append(Backup(path, cut, moments, life.is_paused))
 
 
 def _rest(life: Life) -> Moment:
     """Before the cluster is given up, it must have kept its promises."""
     interruption = life.cluster.interruption
     moment = audit(life)
+    check_backups(life)
     audit_followers(life)
     life.cluster.interruption = interruption
     return moment
@@ -92,6 +98,16 @@ def _erased_between(life: Life, cut: Cut, later: Cut | None) -> list[Entity]:
     ]
 
 
+def _make(life: Life, node: Node, command: str, words: list[str]) -> Result:
+    """Creates the node's folder. An attempt that is killed has left a whole one, or none."""
+    result = life.cluster.operate_on_files(command, *words, "--data", node.folder, is_done=exists(node.journal))
+    if result.code:
+        # What it would have said is lost, and the operator needs to know.
+        shell(life.judge, f"rm -r {node.folder}")
+        return _make(life, node, command, words)
+    return result
+
+
 def _go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_paused: bool, said: Result) -> None:
     """Stops the cluster, and starts the one that was made in the folder of `node`."""
     cluster, count = life.cluster, len(life.cluster.nodes)
@@ -100,23 +116,28 @@ def _go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_p
     for old in cluster.nodes:
         old.end()
     shell(life.judge, f"rm -r {' '.join(old.folder for old in cluster.nodes)}")
-    life.model.rewind(cut, erased, time.monotonic())
+    text = said.output + said.errors
+    # A restore names the entities that it leaves to the operator.
+    left = [entity for entity in erased if f"{entity.kind}/{entity.id} is NOT erased" in text]
+    life.model.rewind(cut, set(erased) - set(left), time.monotonic())
     life.receiver.forget_ids()
     life.backups, life.moments, life.pins, life.forbidden_receipts = [], [], {}, set()
     cluster.nodes = [node]
     cluster.start(node)
     cluster.await_ready(node)
-    text = said.output + said.errors
     life.is_paused = was_paused
-    if "paus" in text or said.code:
+    if "paus" in text:
         life.is_paused = cluster.get("/v1/effects")["handlers"][0]["paused"]
     life.are_receipts_held = life.is_paused
     if "--name" in text:
-        life.unnamed.add(node)
+        node.is_named = False
     cluster.operate("timers release")
     # An effect that was parked at that time is parked again.
     if life.model.receipts_waived:
         cluster.operate("outbox retry", "--handler", "receipt")
+    for entity in left:
+        if entity.kind == "account" or not life.are_receipts_held:
+            life.customers.erase(entity, insists=True)
     begin_again(life)
     grow_to(life, life.dice.choice([1, min(count, 3)]))
 
@@ -127,10 +148,10 @@ def restore(life: Life) -> None:
         back_up(life)
     _rest(life)
     backup, node = life.dice.choice(life.backups), life.cluster.new_node()
-    words = ["--from", backup.path, "--data", node.folder]
+    words = ["--from", backup.path]
     cut, was_paused, erased = backup.cut, backup.is_paused, list[Entity]()
     moment = life.dice.choice(backup.moments[-3:]) if life.dice.random() < 0.4 else None
-    if moment and _reaches(life, backup, moment, words):
+    if moment and _reaches(life, backup, moment):
         words += ["--until", moment.time]
         # Erasures that met the backup may have wiped entries from before the moment.
         cut = dataclasses.replace(moment.cut, ended=backup.cut.ended)
@@ -139,17 +160,16 @@ def restore(life: Life) -> None:
         life.cluster.operate("cluster erasures", "--to", "erasures.json")
         words += ["--erasures", "erasures.json"]
         erased = _erased_between(life, cut, None)
-    said = life.cluster.operate_on_files("journal restore", *words, is_done=exists(node.journal))
+    said = _make(life, node, "journal restore", words)
     _go_on_with(life, node, cut, erased, was_paused=was_paused, said=said)
 
 
-def _reaches(life: Life, backup: Backup, moment: Moment, words: list[str]) -> bool:
+def _reaches(life: Life, backup: Backup, moment: Moment) -> bool:
     """A moment is too early only if a shard was trimmed."""
-    result = life.cluster.run("journal restore", *words, "--until", moment.time, "--dry-run", "--json")
-    [(trimmed,)] = query(
-        f"{backup.path}/shards.db", "SELECT count(*) FROM shard_status WHERE first_index > 1 AND group_id > 0"
-    )
-    is_right = result.code == 0 or (result.error_code == "too-early" and trimmed)
+    words = ["--from", backup.path, "--data", "nowhere", "--until", moment.time]
+    result = life.cluster.run("journal restore", *words, "--dry-run", "--json")
+    is_trimmed = any(first > 1 for first, _ in _extents(f"{backup.path}/shards.db"))
+    is_right = result.code == 0 or (result.error_code == "too-early" and is_trimmed)
     life.judge.expect("backup-complete", is_right, str(result))
     return result.code == 0
 
@@ -171,7 +191,7 @@ def restore_a_journal(life: Life) -> None:
         path, node = f"journal{life.customers.number()}.db", life.cluster.new_node()
         life.cluster.operate_on_files("journal backup", "--data", source.folder, "--to", path, is_done=exists(path))
         _check_copy(life, path, moment.cut, life.cluster.trimmable(life.cluster.log_ends()))
-        said = life.cluster.operate_on_files("journal restore", "--from", path, "--data", node.folder)
+        said = _make(life, node, "journal restore", ["--from", path])
         _go_on_with(life, node, moment.cut, [], was_paused=life.is_paused, said=said)
 
 
@@ -185,10 +205,10 @@ def export_and_import(life: Life) -> None:
         words = ["--data", source.folder]
     else:
         if not is_of_backup:
-            back_up(life)
+            take_backup(life)
         words, cut = ["--from", life.backups[-1].path], life.backups[-1].cut
     path, node = f"export{life.customers.number()}.jsonl", life.cluster.new_node()
     life.cluster.operate_on_files("journal export", *words, "--to", path, is_done=exists(path))
-    said = life.cluster.operate_on_files("journal import", "--from", path, "--data", node.folder)
+    said = _make(life, node, "journal import", ["--from", path])
     # An export has the shards, and nothing of the directory.
     _go_on_with(life, node, cut, [], was_paused=False, said=said)

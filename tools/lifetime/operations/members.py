@@ -1,6 +1,7 @@
 """Operations that change the members, or what they hold."""
 
 import itertools
+import random
 import signal
 import time
 
@@ -20,7 +21,12 @@ def grow_to(life: Life, count: int) -> None:
 
 def _drop(life: Life, node: Node) -> None:
     life.cluster.forget(node)
-    life.pins = {shard: owner for shard, owner in life.pins.items() if owner is not node}
+    _forget_pins(life, node)
+
+
+def _forget_pins(life: Life, node: Node) -> None:
+    with life.pinning:
+        life.pins = {shard: owner for shard, owner in life.pins.items() if owner is not node}
 
 
 def _remove(life: Life, node: Node) -> None:
@@ -34,7 +40,7 @@ def _remove(life: Life, node: Node) -> None:
 
 
 def remove_member(life: Life, number: int | None) -> None:
-    life.cluster.operate("cluster remove", number)
+    life.cluster.operate("cluster remove", number, is_done=lambda: not life.cluster.is_member(number))
 
 
 def grow(life: Life) -> None:
@@ -55,17 +61,19 @@ def move_to_new_machines(life: Life) -> None:
         _remove(life, node)
 
 
-def move_a_shard(life: Life) -> None:
-    if life.pins and life.dice.random() < 0.3:
-        shard = life.dice.choice(sorted(life.pins))
-        del life.pins[shard]
-        life.cluster.operate("cluster move", shard, "any")
-        return
-    for _ in range(life.dice.randint(1, 3)):
-        shard = f"{life.dice.choice(['account', 'account', 'order'])}/{life.dice.randrange(life.settings.shards)}"
-        node = life.dice.choice(life.cluster.nodes)
+def pin(life: Life, dice: random.Random, node: Node) -> None:
+    shard = f"{dice.choice(['account', 'account', 'order'])}/{dice.randrange(life.settings.shards)}"
+    with life.pinning:
         life.cluster.operate("cluster move", shard, life.cluster.number(node))
         life.pins[shard] = node
+        if dice.random() < 0.5:
+            life.cluster.operate("cluster move", shard, "any")
+            del life.pins[shard]
+
+
+def move_a_shard(life: Life) -> None:
+    for _ in range(life.dice.randint(1, 2)):
+        pin(life, life.dice, life.dice.choice(life.cluster.nodes))
 
 
 def move_a_folder(life: Life) -> None:
@@ -90,19 +98,15 @@ def replace_a_node(life: Life) -> None:
             life.cluster.join(1)
             remove_member(life, number)
             return
-        new = life.cluster.new_node()
-        new.port, new.zone = old.port, old.zone
+    new = life.cluster.new_node()
+    new.port, new.zone, new.is_named = old.port, old.zone, False
+    with new.lock:
         life.cluster.start(new, "--heal")
-        life.cluster.await_ready(new)
         life.cluster.nodes = [*life.cluster.nodes, new]
-    life.judge.eventually(
-        "operations-succeed",
-        lambda: (
-            f"--heal does not remove node {number}"
-            if any(each["node"] == number for each in life.cluster.members())
-            else None
-        ),
-    )
+        life.cluster.await_ready(new)
+        life.judge.eventually(
+            "operations-succeed", lambda: f"--heal leaves node {number}" if life.cluster.is_member(number) else None
+        )
 
 
 def repair(life: Life, node: Node) -> None:
@@ -115,9 +119,9 @@ def repair(life: Life, node: Node) -> None:
     text = said.output + said.errors
     is_interrupted = life.cluster.interruptions > interruptions
     if "--name" in text or is_interrupted:
-        life.unnamed.add(node)
+        node.is_named = False
     if "pin" in text or is_interrupted:
-        life.pins = {shard: owner for shard, owner in life.pins.items() if owner is not node}
+        _forget_pins(life, node)
     if is_interrupted:
         # The first attempt may have joined without removing its predecessor.
         for number in {member["node"] for member in life.cluster.members()} - before - {life.cluster.number(node)}:
