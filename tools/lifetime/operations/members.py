@@ -134,7 +134,7 @@ def repair_a_node(life: Life) -> None:
     with node.lock:
         node.end(life.dice.choice([signal.SIGKILL, signal.SIGTERM]))
         if life.dice.random() < 0.3:
-            shell(life.judge, f"rm {node.folder}/*")
+            shell(life.judge, f"truncate -s 0 {node.journal}")
         repair(life, node)
 
 
