@@ -64,12 +64,12 @@ def _visit(life: Life, dice: random.Random, actions: list[Action], length: int) 
     """Does some of the actions, often several within a few milliseconds."""
 
     def soon(action: Action) -> None:
-        time.sleep(dice.uniform(0, dice.choice([0.001, 0.004, 0.016])))
+        time.sleep(dice.uniform(0, dice.choice([0.002, 0.01, 0.04])))
         action()
 
     for _ in range(length):
-        count = dice.choice([1, 2, 3]) if life.cluster.is_upgraded else 1
-        at_once(*(functools.partial(soon, action) for action in dice.sample(actions, count)))
+        count = dice.choice([1, 1, 2, 3, 6]) if life.cluster.is_upgraded else 1
+        at_once(*(functools.partial(soon, action) for action in dice.choices(actions, k=count)))
 
 
 def payments(life: Life, dice: random.Random) -> None:
@@ -90,7 +90,7 @@ def guests(life: Life, dice: random.Random) -> None:
         functools.partial(each, life, dice, account) for each in (_pay_in, _withdraw, _repeat, _erase)
     ]
     _pay_in(life, dice, account)
-    _visit(life, dice, [*actions, transfer], dice.randint(1, 6))
+    _visit(life, dice, [*actions, transfer, transfer], dice.randint(1, 6))
 
 
 def orders(life: Life, dice: random.Random) -> None:
