@@ -92,6 +92,7 @@ import Testing
         try journal(folder)
         var expected = Verification()
         (expected.entries, expected.groups, expected.entities, expected.sessions, expected.keys) = (40, 2, 1, 1, 1)
+        expected.shardEntries = 40
         #expect(try verify(folder) == expected)
         let (file, recovery) = try JournalFile.opened(folder)
         #expect(recovery.groups.map(\.log.entries.count) == [15, 20])
@@ -139,6 +140,14 @@ import Testing
         ("UPDATE checkpoints SET log_index = 6 WHERE replica = 1", "replica 1 in table `checkpoints` is wrong", true),
         ("UPDATE checkpoints SET configuration = '{}' WHERE replica = 1", "a configuration lacks", true),
         ("DELETE FROM checkpoints WHERE replica = 1", "no checkpoint", true),
+        // Numbers without a checksum.
+        ("DELETE FROM groups WHERE group_id = 2", "no row in table `groups`", true),
+        ("INSERT INTO discards VALUES (1, 4)", "would delete entries of replica 1", true),
+        ("INSERT INTO discards VALUES (9, -1)", "would delete entries of replica 9", true),
+        ("UPDATE journal SET position = 9223372036854775807 WHERE position = 40", "belongs to no log", true),
+        ("UPDATE journal SET log_index = -1 WHERE position = 40", "belongs to no log", true),
+        ("UPDATE journal SET replica = 9 WHERE position = 40", "belongs to no log", true),
+        // States.
         ("UPDATE entities SET state = '[]'", "the checksum of an entity of replica 1", false),
         ("UPDATE entities SET revision = 4", "the checksum of an entity of replica 1", false),
         ("UPDATE entities SET unapplied = '[]'", "the checksum of an entity of replica 1", false),

@@ -136,6 +136,15 @@ import Testing
         try expectRefusal(.notADatabase, folder, saying: "another program")
     }
 
+    @Test func `a journal that was dumped and loaded again is refused with the pragmas that it lacks`() throws {
+        let folder = Folder()
+        try JournalFile.opened(folder).0.close()
+        try folder.sql("PRAGMA application_id = 0; PRAGMA user_version = 0")
+        try expectRefusal(.notADatabase, folder, saying: "PRAGMA application_id = 1215261796")
+        try folder.sql("PRAGMA application_id = 1215261796; PRAGMA user_version = \(JournalFile.newestSchema)")
+        try JournalFile.opened(folder).0.close()
+    }
+
     @Test func `a file of a newer version is refused, with both versions named`() throws {
         let folder = Folder()
         try JournalFile.opened(folder).0.close()

@@ -18,6 +18,7 @@ public struct WriteBatch: Sendable {
         case commit(GroupID, LogIndex)
         indirect case checkpoint(GroupID, SnapshotPoint, ShardCheckpoint)
         indirect case stage(GroupID, ShardCheckpoint?)
+        indirect case stageEntries(GroupID, RetainedEntries)
         indirect case installSnapshot(GroupID, SnapshotPoint, ShardCheckpoint)
         case trim(GroupID, before: LogIndex)
     }
@@ -78,8 +79,15 @@ public struct WriteBatch: Sendable {
     /// Writes a part of a checkpoint, invisible until `installSnapshot`. Nil discards the parts; so does a restart.
     public mutating func stage(_ group: GroupID, _ part: ShardCheckpoint?) { operations.append(.stage(group, part)) }
 
-    /// Replaces the group's log and state by a peer's checkpoint: the staged parts, and `state`. The log continues
-    /// after `point`.
+    /// Writes entries that a checkpoint includes, as a part of it. They must follow those staged before, and end at the
+    /// checkpoint when it is installed.
+    package mutating func stage(_ group: GroupID, entries retained: RetainedEntries) {
+        for entry in retained.entries { payloadBytes += entry.payload.count }
+        operations.append(.stageEntries(group, retained))
+    }
+
+    /// Replaces the group's log and state by a peer's checkpoint: the staged parts and entries, and `state`. The log
+    /// continues after `point`.
     public mutating func installSnapshot(_ group: GroupID, at point: SnapshotPoint, _ state: ShardCheckpoint) {
         operations.append(.installSnapshot(group, point, state))
     }
@@ -91,6 +99,30 @@ public struct WriteBatch: Sendable {
     public mutating func removeAll() {
         operations.removeAll(keepingCapacity: true)
         payloadBytes = 0
+    }
+}
+
+/// Consecutive entries of a trimmed log at or before its checkpoint. No state needs them, but feeds and histories do.
+public struct RetainedEntries: Hashable, Sendable {
+    /// The term and the chained checksum of the entry before the first.
+    package var previousTerm: Term
+    package var previousChecksum: UInt64
+    package var entries: [Entry]
+
+    package init(previousTerm: Term, previousChecksum: UInt64, entries: [Entry]) {
+        self.previousTerm = previousTerm
+        self.previousChecksum = previousChecksum
+        self.entries = entries
+    }
+
+    /// Whether terms and checksums continue from the entry before the first.
+    var isChained: Bool {
+        var (term, checksum) = (previousTerm, previousChecksum)
+        for entry in entries {
+            guard entry.term >= term, entry.follows(checksum) else { return false }
+            (term, checksum) = (entry.term, entry.checksum)
+        }
+        return true
     }
 }
 

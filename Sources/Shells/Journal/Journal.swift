@@ -16,6 +16,7 @@ public final class Journal: Sendable {
     /// Runs a closure on the caller's executor, for a node its event loop.
     public typealias Hop = @Sendable (@escaping @Sendable () -> Void) -> Void
 
+    private let path: String
     private let writer: Writer
     private let writing: WorkThread
     private let reads: ReadThread
@@ -46,6 +47,7 @@ public final class Journal: Sendable {
         _ writer: Writer, _ reader: JournalReader, _ bulkReader: JournalReader, _ listReader: JournalReader,
         _ hop: @escaping Hop
     ) {
+        path = reader.path
         self.writer = writer
         writing = WorkThread(name: "journal-write", idle: { writer.idle() })
         reads = ReadThread("journal-read", reader, hop)
@@ -71,6 +73,16 @@ public final class Journal: Sendable {
     ) {
         reads.run(completion) { reader throws(JournalError) in
             try reader.entries(group, from: from, through: through, bytesMax: bytesMax)
+        }
+    }
+
+    /// See `JournalReader.retainedEntries`.
+    package func retainedEntries(
+        _ group: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int,
+        completion: @escaping @Sendable (Result<RetainedEntries, JournalError>) -> Void
+    ) {
+        reads.run(completion) { reader throws(JournalError) in
+            try reader.retainedEntries(group, from: from, through: through, bytesMax: bytesMax)
         }
     }
 
@@ -162,6 +174,9 @@ public final class Journal: Sendable {
         }
     }
 
+    /// The error for a file whose directory has a checkpoint, but no state in it.
+    package var missingDirectoryState: JournalError { .missingDirectoryState(path) }
+
     /// The disk's state as of the last write or idle moment. Cheap, and safe on any thread.
     public var health: JournalHealth { writer.health }
 
@@ -230,6 +245,8 @@ public struct JournalOptions: Sendable {
     public var rowsPerFlush = 32_768
     /// The entries from before the checkpoint that an erasure lists, and those that one transaction overwrites besides.
     package var (listedEntriesMax, scrubRowsMax) = (ShardMachine.Traces.listedMax, 4_096)
+    /// Payload bytes between two such flushes. Trimmed rows are deleted only after one.
+    var bytesPerFlush = 16 << 20
     /// The UUID of a new file; random if nil.
     public var fileID: UniqueID?
     /// Identifies the process that opens the file; stored with each start (`FileIdentity.starts`).

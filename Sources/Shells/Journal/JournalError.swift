@@ -74,6 +74,14 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
                 + "file away if it does not belong there.")
     }
 
+    static func dump(_ path: String, applicationID: Int64, version: Int64) -> JournalError {
+        JournalError(
+            .notADatabase,
+            "\(path) has the tables of a Holdfast journal, but not its application_id and user_version, which "
+                + "sqlite3's .dump leaves out. It was left as it is. Use a copy from `holdfast journal backup`, or set "
+                + "both with sqlite3: PRAGMA application_id = \(applicationID); PRAGMA user_version = \(version)")
+    }
+
     static func newerVersion(_ path: String, found: Int, known: Int) -> JournalError {
         JournalError(
             .newerVersion,
@@ -130,6 +138,10 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
 
     static func wrongChecksum(_ path: String, _ index: LogIndex, of group: StoredGroup) -> JournalError {
         corrupt(path, "the checksum of entry \(index) of \(group.name) is wrong")
+    }
+
+    package static func missingDirectoryState(_ path: String) -> JournalError {
+        corrupt(path, "the directory's state is missing in table `entities`")
     }
 
     static func full(_ path: String, free: UInt64, reserve: UInt64) -> JournalError {

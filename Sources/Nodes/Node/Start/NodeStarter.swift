@@ -214,7 +214,8 @@ struct NodeStarter: Sendable {
         let results = try await withCheckedThrowingContinuation { continuation in
             journal.load(.directory, [request]) { continuation.resume(with: $0.mapError { NodeError($0) }) }
         }
-        recovery.groups[position].directoryState = results.first?.state?.state
+        guard let state = results.first?.state?.state else { throw NodeError(journal.missingDirectoryState) }
+        recovery.groups[position].directoryState = state
     }
 
     private func reservePort(on loop: any EventLoop) async throws -> PortReservation {

@@ -50,8 +50,10 @@ extension JournalFile {
             term > group.term || (term == group.term && (group.vote == nil || group.vote == vote)),
             "group \(id): term \(term), vote \(String(describing: vote)) after term \(group.term), "
                 + "vote \(String(describing: group.vote))")
+        ballots &-= group.ballots
         group.term = term
         group.vote = vote
+        ballots &+= group.ballots
         touch(group)
     }
 
@@ -74,6 +76,7 @@ extension JournalFile {
     /// Leaves a replica's entries before `before` for `reclaim` to delete.
     private func discard(_ replica: Int64, before: LogIndex) throws(JournalError) {
         try statements.replaceDiscard.run([.integer(replica), .unsigned(before.rawValue)])
+        unlisted.remove(replica)
         hasDiscards = true
     }
 
@@ -98,6 +101,7 @@ extension JournalFile {
             if version < Migrations.details, entry.hasDetails { try raiseVersion(to: Migrations.details) }
             let insert = several.boundRows > 0 || entriesLeft >= several.rows ? several : single
             hashes.append(try insert.add(entry, of: replica, at: nextPosition))
+            bytesSinceFlush += entry.payload.count
             entriesLeft -= 1
             nextPosition += 1
             last = LogPoint(entry)
@@ -145,6 +149,8 @@ extension JournalFile {
         guard connection.changes == 1 else {
             throw .corrupt(path, "row \(position) of table `journal`, replica \(replica), is missing")
         }
+        // The file must still show how far positions have come; see `ContentNote`.
+        if position == nextPosition - 1, position > flushedThrough { isLastRowDeleted = true }
     }
 
     /// The position of the entry at `index`, which the group must have, or of what precedes its first entry.
@@ -208,12 +214,29 @@ extension JournalFile {
             if staged.removeValue(forKey: group.group) != nil { hasDiscards = true }
             return
         }
-        if staged[group.group] == nil {
-            let fresh = freshReplica()
-            try discard(fresh)
-            staged[group.group] = fresh
+        try write(part, of: staging(group).replica!)
+    }
+
+    /// Writes entries that a peer's checkpoint includes, under the replica number of its parts.
+    func stage(_ group: StoredGroup, entries retained: RetainedEntries) throws(JournalError) {
+        guard let first = retained.entries.first?.index else { return }
+        let parts = try staging(group)
+        if parts.last == .zero {
+            let before = LogPoint(
+                index: first.previous, term: retained.previousTerm, checksum: retained.previousChecksum)
+            parts.startLog(parts.replica!, after: before)
         }
-        try write(part, of: staged[group.group]!)
+        var entriesLeft = retained.entries.count
+        try append(retained.entries, to: parts, &entriesLeft)
+    }
+
+    private func staging(_ group: StoredGroup) throws(JournalError) -> StoredGroup {
+        if let parts = staged[group.group] { return parts }
+        let (parts, fresh) = (StoredGroup(group.descriptor), freshReplica())
+        parts.replica = fresh
+        try discard(fresh)
+        staged[group.group] = parts
+        return parts
     }
 
     /// Replaces the group's log and state by a peer's checkpoint; `reclaim` deletes the old rows later. Ignored if
@@ -226,9 +249,15 @@ extension JournalFile {
         try discard(old)
         // The peer may have erased entities that the old rows still contain.
         discardsHaveErasedData = true
-        if let parts { try connection.execute("DELETE FROM discards WHERE replica = \(parts)") }
-        let fresh = parts ?? freshReplica()
+        let fresh = parts?.replica ?? freshReplica()
+        if parts != nil { try connection.execute("DELETE FROM discards WHERE replica = \(fresh)") }
         group.startLog(fresh, after: LogPoint(point))
+        if let parts, parts.last != .zero {
+            guard parts.last == group.base else {
+                throw .failed(path, "\(group.name): the entries before checkpoint \(point.index) do not lead to it")
+            }
+            (group.first, group.beforeFirst) = (parts.first, parts.beforeFirst)
+        }
         group.commit = point.index
         touch(group)
         try write(state, of: fresh)

@@ -136,28 +136,28 @@ extension JournalFile {
         try requireHealthy()
         if try continueScrubs() { return true }
         guard hasDiscards else { return false }
+        // Erased data does not wait for the next flush of positions.
+        if discardsHaveErasedData { unlisted.removeAll() }
         guard let (replica, before) = try nextDiscard() else {
             hasDiscards = false
             if discardsHaveErasedData { (walHasErasedData, discardsHaveErasedData) = (true, false) }
             return false
         }
-        var result = ReclaimResult.none
         try transaction { () throws(JournalError) in
-            result = try reclaimEntries(replica, before: before)
+            var result = try reclaimEntries(replica, before: before)
             if result == .none, before == Self.wholeReplica { result = try reclaimState(replica) }
             KillPoint.pass(.reclaim)
+            if result == .unlisted { unlisted.insert(replica) }
             if result == .none { try connection.execute("DELETE FROM discards WHERE replica = \(replica)") }
             if result == .unlisted, discardsHaveErasedData {
                 rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush)
-                result = .deleted
             }
         }
-        if result == .unlisted { hasDiscards = false }
         return hasDiscards
     }
 
     private func nextDiscard() throws(JournalError) -> (replica: Int64, before: LogIndex)? {
-        let kept = staged.values.map(String.init).joined(separator: ", ")
+        let kept = (staged.values.compactMap(\.replica) + unlisted).map(String.init).joined(separator: ", ")
         do throws(JournalError) {
             let row = try connection.prepare(
                 "SELECT replica, before_index FROM discards WHERE replica NOT IN (\(kept)) ORDER BY replica LIMIT 1")

@@ -45,6 +45,7 @@ extension JournalFile {
         if let problem = WALNote.problem(wal: path + "-wal", lock.previousNote, options.files) {
             throw .corrupt(path, problem)
         }
+        try requireContent(of: path, FolderLock.content(in: directory), options)
         try refreshWAL(path, options)
         let connection = try Connection(path: path, access: .readWrite, vfs: options.vfs)
         try configure(connection, options)
@@ -54,6 +55,15 @@ extension JournalFile {
         try recordStart(&row, options.process, connection)
         KillPoint.pass(.opened)
         return try JournalFile(directory: directory, options: options, connection: connection, lock: lock, row: row)
+    }
+
+    /// Refuses a file that is older than the lock file's `ContentNote`.
+    private static func requireContent(of path: String, _ note: String, _ options: JournalOptions) throws(JournalError)
+    {
+        guard note.contains(where: { $0 != " " }) else { return }
+        let connection = try Connection(path: path, access: .readOnly, vfs: options.vfs)
+        defer { connection.close() }
+        if let problem = try ContentNote.problem(note, connection) { throw .corrupt(path, problem) }
     }
 
     /// Builds the file under another name and renames it when it is complete. So an empty or partial journal always
@@ -122,7 +132,11 @@ extension JournalFile {
         defer { connection.close() }
         guard try connection.integer("PRAGMA application_id") == applicationID else {
             // Fails for a file that is no database; another program's database passes.
-            _ = try connection.integer("SELECT count(*) FROM sqlite_schema")
+            let tables = try connection.integer(
+                "SELECT count(*) FROM sqlite_schema WHERE name IN ('journal', 'segments', 'checkpoints', 'migrations')")
+            if tables == 4, let version = try? connection.integer("SELECT max(version) FROM migrations") {
+                throw .dump(path, applicationID: applicationID, version: version)
+            }
             throw .notADatabase(path, "it is another program's SQLite database")
         }
         let version = try connection.userVersion()

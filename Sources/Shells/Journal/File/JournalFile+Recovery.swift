@@ -16,6 +16,7 @@ extension JournalFile {
         var recovering = Recovering()
         // One transaction, as otherwise each statement would lock and unlock the file.
         try connection.execute("BEGIN")
+        if let problem = try Self.strayRows(connection).first { throw .corrupt(path, problem) }
         let peers = try readPeers()
         try readGroups(&recovering)
         try readCheckpoints(recovering)
@@ -30,6 +31,34 @@ extension JournalFile {
             tombstones: replicas.values.filter { $0.replica == nil }
                 .map { Tombstone(group: $0.group, term: $0.term, vote: $0.vote, promised: $0.promised) }
                 .sorted { $0.group < $1.group })
+    }
+
+    /// Damage that no checksum shows: rows whose group is gone, and numbers that only say where a row belongs.
+    static func strayRows(_ connection: Connection) throws(JournalError) -> [String] {
+        let inUse = "SELECT replica FROM groups WHERE replica IS NOT NULL"
+        var problems: [String] = []
+        if let replica = try connection.integer("SELECT min(replica) FROM checkpoints WHERE replica NOT IN (\(inUse))")
+        {
+            problems.append("replica \(replica) has a checkpoint, but no row in table `groups`")
+        }
+        if let replica = try connection.integer(
+            """
+            SELECT min(replica) FROM discards LEFT JOIN groups USING (replica)
+            WHERE before_index < 1 OR before_index > first_index
+            """)
+        {
+            problems.append("table `discards` would delete entries of replica \(replica) that are kept")
+        }
+        if let position = try connection.integer(
+            """
+            SELECT min(position) FROM journal WHERE position > (SELECT flushed_through FROM file)
+            AND (position >= 1 << 62 OR log_index NOT BETWEEN 1 AND (1 << 62) - 1
+              OR replica NOT IN (\(inUse) UNION SELECT replica FROM discards))
+            """)
+        {
+            problems.append("row \(position) of table `journal` belongs to no log")
+        }
+        return problems
     }
 
     /// What recovery has read of each replica so far.
@@ -73,6 +102,7 @@ extension JournalFile {
         while try row.step() {
             let group = try GroupRow.read(row)
             replicas[group.group] = group
+            ballots &+= group.ballots
             guard let number = group.replica else { continue }
             recovering.groups[number] = Recovering.Group(group)
             recovering.active.append(number)
@@ -145,10 +175,11 @@ extension JournalFile {
                 throw .corrupt(
                     path, "row \(position) is entry \(logIndex) of the retired replica \(number), not \(end)")
             }
-            guard logIndex.rawValue < 1 << 62 else { throw .corrupt(path, "row \(position) has index \(logIndex)") }
             recovering.ends[number] = logIndex.next
             index.append(number, at: logIndex, positions: position..<position + 1, hashes: [hash])
             rowsSinceFlush += 1
+            // Of its events, which are most of a large row.
+            bytesSinceFlush += row.borrowed(5).count
         }
     }
 

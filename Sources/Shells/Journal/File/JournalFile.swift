@@ -29,6 +29,11 @@ public final class JournalFile {
     @exclusivity(unchecked) var nextPosition: Int64 = 1
     var flushedThrough: Int64
     var rowsSinceFlush = 0
+    var bytesSinceFlush = 0
+    /// Whether the current transaction has deleted the row at the highest position.
+    var isLastRowDeleted = false
+    /// The sum of all groups' `ballots`.
+    var ballots: UInt64 = 0
     /// The entity hashes of the entries being appended. A property to reuse its storage.
     @exclusivity(unchecked) var hashes: [UInt32] = []
 
@@ -54,9 +59,11 @@ public final class JournalFile {
     var wipeTriedAt: Int64 = 0
     /// As in `WipeState`.
     var (isWipeBlocked, wipeCount) = (false, UInt64(0))
-    /// Replicas that store parts of incoming checkpoints. Listed in `discards` until they are installed, so that a
-    /// restart deletes them.
-    var staged: [GroupID: Int64] = [:]
+    /// Replicas that store parts and entries of incoming checkpoints. Listed in `discards` until they are installed, so
+    /// that a restart deletes them.
+    var staged: [GroupID: StoredGroup] = [:]
+    /// Replicas whose trimmed rows wait for the next flush of positions.
+    var unlisted: Set<Int64> = []
     /// The file's `user_version`.
     var version: Int
 
@@ -178,7 +185,8 @@ public final class JournalFile {
             try GroupRow.write(group, with: statements.replaceGroup)
         }
         touched.removeAll(keepingCapacity: true)
-        let isFlushing = rowsSinceFlush >= options.rowsPerFlush
+        let isDue = rowsSinceFlush >= options.rowsPerFlush || bytesSinceFlush >= options.bytesPerFlush
+        let isFlushing = exchange(&isLastRowDeleted, with: false) || isDue
         if isFlushing { try flushPositions() }
         if fileRowChanged {
             fileRowChanged = false
@@ -194,7 +202,8 @@ public final class JournalFile {
         if isFlushing {
             // Until this commit, readers did not find these positions in `segments`.
             index.removeAll()
-            rowsSinceFlush = 0
+            (rowsSinceFlush, bytesSinceFlush) = (0, 0)
+            unlisted.removeAll()
             hasDiscards = true
         }
     }
@@ -202,7 +211,11 @@ public final class JournalFile {
     /// Notes in the lock file how much of the WAL is acknowledged; see `WALNote`.
     func noteWAL() {
         if walSalt == nil { walSalt = WALHeader(options.files, path + "-wal")?.salt }
-        if let walSalt { lock.note(WALNote(salt: walSalt, frames: connection.walFrames)) }
+        guard let walSalt else { return }
+        let changes = UInt64(bitPattern: nextPosition &+ nextReplica) &+ ballots
+        lock.note(
+            WALNote(salt: walSalt, frames: connection.walFrames),
+            content: ContentNote(starts: identity.starts.count, changes: changes).bytes(of: identity.file))
     }
 
     private func perform(_ operations: [WriteBatch.Operation]) throws(JournalError) {
@@ -230,6 +243,7 @@ public final class JournalFile {
         case .commit(let group, let index): noteCommit(active(group), index)
         case .checkpoint(let group, let point, let state): try writeCheckpoint(active(group), point, state)
         case .stage(let group, let part): try stage(active(group), part)
+        case .stageEntries(let group, let retained): try stage(active(group), entries: retained)
         case .installSnapshot(let group, let point, let state): try install(active(group), point, state)
         case .trim(let group, let before): try trim(active(group), before: before)
         }
@@ -296,6 +310,8 @@ final class StoredGroup {
 
     var group: GroupID { descriptor.group }
     var name: String { descriptor.shardName }
+    /// Grows with each new term, and with the vote in it.
+    var ballots: UInt64 { term.rawValue &* 2 &+ (vote == nil ? 0 : 1) }
 
     /// Starts an empty log after `point` under a new replica number.
     func startLog(_ number: Int64, after point: LogPoint) {

@@ -60,7 +60,7 @@ public final class JournalFolder {
 /// The kernel drops the lock when the process ends, however it ends. It is a `flock` lock, which also keeps out a
 /// second opening by the same process; POSIX record locks would not.
 ///
-/// The file also stores a `WALNote`.
+/// The file also stores a `WALNote` and a `ContentNote`.
 final class FolderLock {
     private var descriptor: Int32
 
@@ -77,7 +77,7 @@ final class FolderLock {
         }
         previousNote = WALNote(line: Self.read(descriptor, at: Self.noteOffset))
         // Only for the error message that a second process shows.
-        write(Array("process \(getpid())".utf8), at: 0)
+        write([Array("process \(getpid())".utf8)], of: Self.noteOffset, at: 0)
     }
 
     /// The note that the last process left, if it did not shut down cleanly.
@@ -86,14 +86,22 @@ final class FolderLock {
     private static let noteOffset = 32
 
     /// Notes how much of the WAL is acknowledged, for the next start. Not flushed: an old note is still a lower bound.
-    func note(_ note: WALNote?) { write(note?.bytes ?? [], at: Self.noteOffset) }
+    ///
+    /// - Parameter content: the bytes of a `ContentNote`.
+    func note(_ note: WALNote?, content: [UInt8] = []) {
+        write([note?.bytes ?? [], content], of: WALNote.lineBytes, at: Self.noteOffset)
+    }
 
-    private func write(_ line: consuming [UInt8], at offset: Int) {
+    /// Pads each line to `length` bytes.
+    private func write(_ lines: [[UInt8]], of length: Int, at offset: Int) {
         guard descriptor >= 0 else { return }
-        var bytes = consume line
-        bytes += repeatElement(
-            UInt8(ascii: " "), count: max(0, (offset == 0 ? Self.noteOffset : WALNote.lineBytes) - 1 - bytes.count))
-        bytes.append(UInt8(ascii: "\n"))
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(lines.count * length)
+        for line in lines {
+            bytes += line
+            bytes += repeatElement(UInt8(ascii: " "), count: max(0, length - 1 - line.count))
+            bytes.append(UInt8(ascii: "\n"))
+        }
         _ = pwrite(descriptor, bytes, bytes.count, off_t(offset))
     }
 
@@ -106,11 +114,16 @@ final class FolderLock {
     }
 
     /// Reads the note without holding the lock. The lock's owner may write it at the same time.
-    static func note(in folder: String) -> WALNote? {
+    static func note(in folder: String) -> WALNote? { WALNote(line: line(in: folder, at: noteOffset)) }
+
+    /// The line of the `ContentNote`, read in the same way.
+    static func content(in folder: String) -> String { line(in: folder, at: noteOffset + WALNote.lineBytes) }
+
+    private static func line(in folder: String, at offset: Int) -> String {
         let descriptor = open(folder + "/lock", O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return nil }
+        guard descriptor >= 0 else { return "" }
         defer { close(descriptor) }
-        return WALNote(line: read(descriptor, at: noteOffset))
+        return read(descriptor, at: offset)
     }
 
     deinit { release() }

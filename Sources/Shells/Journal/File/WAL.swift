@@ -1,4 +1,5 @@
 import CHoldfastSQLite
+import HoldfastEngine
 import HoldfastPrimitives
 
 /// How much of the WAL was acknowledged, noted in the folder's lock file after each commit.
@@ -21,19 +22,14 @@ struct WALNote: Hashable {
     /// The note as text, which people can read too.
     var line: String { String(decoding: bytes, as: UTF8.self) }
 
-    /// Without string interpolation, which is slow, as every commit writes a note.
     var bytes: [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Self.lineBytes)
-        func append(_ number: UInt64) {
-            if number < 10 { bytes.append(UInt8(ascii: " ")) } else { append(number / 10) }
-            bytes.append(UInt8(ascii: "0") + UInt8(number % 10))
-        }
         bytes += "wal".utf8
-        append(salt)
-        append(UInt64(frames))
+        bytes.appendField(salt)
+        bytes.appendField(UInt64(frames))
         // Detects a line that was only partly written.
-        append(bytes[4...].withUnsafeBytes { Checksum.xxh64($0, seed: 0) } & 0xffff)
+        bytes.appendField(bytes[4...].withUnsafeBytes { Checksum.xxh64($0, seed: 0) } & 0xffff)
         return bytes
     }
 
@@ -53,7 +49,7 @@ struct WALNote: Hashable {
 
     /// Describes how the WAL is damaged, given that `note` was acknowledged; nil if no damage can be shown.
     static func problem(wal: String, _ note: WALNote?, _ files: any FileSystem) -> String? {
-        // Another program may have copied the WAL into the database and removed it.
+        // Another program may have copied the WAL into the database and removed it. `ContentNote` tells.
         guard let size = files.size(wal), size > 0 else { return nil }
         guard let header = WALHeader(files, wal) else {
             // Sectors that were never written are zero.
@@ -67,6 +63,54 @@ struct WALNote: Hashable {
             return nil
         }
         return problem
+    }
+}
+
+/// What the journal contained when it was last acknowledged, noted in the lock file with the `WALNote`.
+///
+/// A WAL that is gone was either removed, or copied into the database first, as `sqlite3` does when it closes. Only the
+/// content tells which.
+struct ContentNote: Hashable {
+    /// How often the file has been opened.
+    var starts: UInt64
+    /// The sum of the numbers that only grow: the next position, the next replica, and each group's `ballots`. So each
+    /// entry, term, vote and installed checkpoint raises it.
+    var changes: UInt64
+
+    /// - Parameter file: makes the note invalid for another journal in this folder.
+    func bytes(of file: UniqueID) -> [UInt8] {
+        var bytes = Array("has".utf8)
+        bytes.appendField(starts)
+        bytes.appendField(changes)
+        bytes.appendField(bytes.withUnsafeBytes { Checksum.xxh64($0, seed: file.high ^ file.low) } & 0xffff_ffff)
+        return bytes
+    }
+
+    /// Describes what the file lacks; nil if nothing, or if `line` is not a note about it.
+    static func problem(_ line: String, _ connection: Connection) throws(JournalError) -> String? {
+        let parts = line.split(separator: " ")
+        guard parts.count == 4, let starts = UInt64(parts[1]), let changes = UInt64(parts[2]) else { return nil }
+        let row = try FileRow.read(connection)
+        let note = ContentNote(starts: starts, changes: changes)
+        // After a later start the note is out of date: release 0.3 does not write it.
+        guard note.bytes(of: row.identity.file).elementsEqual(parts.joined(separator: " ").utf8),
+            row.identity.starts.count <= starts
+        else { return nil }
+        let last = max(row.flushedThrough, try connection.integer("SELECT max(position) FROM journal") ?? 0)
+        var found = UInt64(bitPattern: last &+ 1 &+ row.nextReplica)
+        let group = try connection.prepare(GroupRow.select(version: try connection.userVersion()))
+        while try group.step() { found &+= try GroupRow.read(group).ballots }
+        guard row.identity.starts.count < starts || Int64(bitPattern: found &- changes) < 0 else { return nil }
+        return "it lacks changes that the node had acknowledged, so its write-ahead log \(JournalFile.fileName)-wal "
+            + "was removed, or the file was replaced by an older one. If you still have that log, put it back"
+    }
+}
+
+extension [UInt8] {
+    /// Appends a blank and a decimal number. Without string interpolation, which is slow, as every commit writes notes.
+    fileprivate mutating func appendField(_ number: UInt64) {
+        if number < 10 { append(UInt8(ascii: " ")) } else { appendField(number / 10) }
+        append(UInt8(ascii: "0") + UInt8(number % 10))
     }
 }
 

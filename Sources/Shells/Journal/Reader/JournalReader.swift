@@ -15,6 +15,7 @@ public final class JournalReader {
     private let ownsIndex: Bool
     let statements: ReaderStatements
     let options: JournalOptions
+    private var isInSnapshot = false
 
     public var path: String { connection.path }
 
@@ -57,6 +58,7 @@ public final class JournalReader {
     func reading<Value>(findsEntries: Bool = false, _ body: () throws(JournalError) -> Value) throws(JournalError)
         -> Value
     {
+        if isInSnapshot { return try body() }
         // The cached segment may have been shortened since the last transaction.
         log.dropCache()
         try statements.begin.run()
@@ -74,6 +76,20 @@ public final class JournalReader {
         return value
     }
 
+    /// Runs `body` in one read transaction, so that all its reads see the file as of one moment. A writer's WAL grows
+    /// meanwhile.
+    package func withSnapshot<Value>(_ body: () throws -> Value) throws -> Value {
+        try snapshot { Result(catching: body) }.get()
+    }
+
+    private func snapshot<Value>(_ body: () throws(JournalError) -> Value) throws(JournalError) -> Value {
+        try reading(findsEntries: true) { () throws(JournalError) in
+            let wasInSnapshot = exchange(&isInSnapshot, with: true)
+            defer { isInSnapshot = wasInSnapshot }
+            return try body()
+        }
+    }
+
     /// Reads the positions of rows that no segment lists yet, for a reader without a writer in its process.
     private func readIndex() throws(JournalError) {
         index.removeAll()
@@ -85,6 +101,10 @@ public final class JournalReader {
             let position = row.integer(2)
             let hash = JournalRow.entityHash(row, column: 3)
             let replica = row.integer(0)
+            guard position < 1 << 62, logIndex > .zero, logIndex.rawValue < 1 << 62 else {
+                row.reset()
+                throw .corrupt(path, "row \(position) of table `journal` belongs to no log")
+            }
             if let run = index.run(replica), run.end != logIndex {
                 row.reset()
                 throw .corrupt(path, "row \(position) is entry \(logIndex) of replica \(replica), not \(run.end)")
@@ -119,6 +139,20 @@ public final class JournalReader {
             return bytes < bytesMax
         }
         return LoadedEntries(previousTerm: term, entries: entries)
+    }
+
+    /// Like `entries`, with what a journal needs to begin a log with them.
+    func retainedEntries(_ id: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int) throws(JournalError)
+        -> RetainedEntries
+    {
+        try snapshot { () throws(JournalError) in
+            // Entries without a payload count for no bytes.
+            let found = try entries(id, from: from, through: min(through, from + 8_191), bytesMax: bytesMax).entries
+            guard !found.isEmpty, let group = try group(id), let replica = group.replica,
+                let before = try point(before: from, in: group, replica)
+            else { return RetainedEntries(previousTerm: .zero, previousChecksum: 0, entries: []) }
+            return RetainedEntries(previousTerm: before.term, previousChecksum: before.checksum, entries: found)
+        }
     }
 
     /// Calls `body` with entries `from...through` in order, as far as they exist and until it returns false. Verifies

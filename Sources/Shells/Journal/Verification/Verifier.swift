@@ -33,6 +33,13 @@ extension JournalReader {
         for problem in try structure.withLock({ $0 }).get() { found.note(problem) }
         let note = FolderLock.note(in: LocalFileSystem.parent(of: path))
         if let problem = WALNote.problem(wal: path + "-wal", note, options.files) { found.note(problem) }
+        // The note is not about a copy in the same folder. It is read first, as a node may write meanwhile.
+        if path.split(separator: "/").last.map(String.init) == JournalFile.fileName {
+            let content = FolderLock.content(in: LocalFileSystem.parent(of: path))
+            // Damaged rows are reported above.
+            let problem = try? reading { () throws(JournalError) in try ContentNote.problem(content, connection) }
+            if let problem { found.note(problem) }
+        }
         return found
     }
 
@@ -51,6 +58,8 @@ extension JournalReader {
 /// The result of verifying a journal.
 public struct Verification: Hashable, Sendable {
     public var entries: Int64 = 0
+    /// Those that are not the directory's.
+    package var shardEntries: Int64 = 0
     public var groups = 0
     public var entities: Int64 = 0
     public var sessions: Int64 = 0
@@ -136,6 +145,7 @@ final class Verifier {
     func run() throws(JournalError) -> Verification {
         try reader.reading { () throws(JournalError) in
             try readFile()
+            for problem in try JournalFile.strayRows(reader.connection) { found.note(problem) }
             try readGroups()
             let entities = replay == nil ? 0 : try reader.connection.integer("SELECT count(*) FROM entities") ?? 0
             let parts = UInt32(clamping: entities / entitiesMax + 1)
@@ -224,13 +234,15 @@ final class Verifier {
                 try segments.pass(row, head.index, checks.cursor, position) { found.note($0) }
             }
             guard let chain = checks.chain, head.index >= chain.first else { continue }
+            // Rows that wait for their deletion are not verified, and do not count.
+            found.entries += 1
+            if chain.hasEntities { found.shardEntries += 1 }
             follow(row, head, chain, position)
             if head.type == .record, chain.isReplayed(head.index), let replay {
                 passEvents(row, head.replica, head.index, chain, to: replay, part)
             }
         }
         try segments.end { found.note($0) }
-        found.entries = entries
         progress(entries)
     }
 

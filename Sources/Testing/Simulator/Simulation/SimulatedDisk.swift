@@ -19,6 +19,7 @@ struct SimulatedDisk {
         var tables = Tables()
         /// The parts of an incoming checkpoint, which a crash loses.
         var staged: Tables?
+        var stagedEntries: RetainedEntries?
 
         /// The group's members according to the newest configuration in the log.
         var configuration: Configuration {
@@ -114,6 +115,8 @@ struct SimulatedDisk {
 
     private static let rebuildRecordsMax = 4
     private static let entriesPerRead = 64
+    /// Fewer than scenarios retain, so that there are several pages.
+    private static let retainedPerRead = 6
 
     func load(_ id: GroupID, _ requests: [LoadRequest]) -> [LoadResult] {
         requests.map { request in
@@ -172,6 +175,16 @@ struct SimulatedDisk {
         // The previous entry is checked, too, as its term is needed.
         if isVerified, !group.isSound(max(0, first - 1)..<end) { return nil }
         return (Array(group.entries[first..<end]), first == 0 ? group.before.term : group.entries[first - 1].term)
+    }
+
+    /// Like `entries`, for a follower that gets them with a checkpoint.
+    func retainedEntries(_ load: EngineOutputs.EntryLoad, isVerified: Bool) -> RetainedEntries? {
+        let through = min(load.through, load.from + (Self.retainedPerRead - 1))
+        guard let found = entries(load.group, from: load.from, through: through, isVerified: isVerified) else {
+            return nil
+        }
+        let checksum = entry(load.group, load.from.previous)?.checksum ?? groups[load.group]?.before.checksum ?? 0
+        return RetainedEntries(previousTerm: found.previousTerm, previousChecksum: checksum, entries: found.entries)
     }
 
     /// The newest complete checkpoint in its encoded form; nil if there is none.
@@ -241,6 +254,7 @@ struct SimulatedDisk {
         case .commit(let id, let index): return change(id) { $0.advanceCommit(index) }
         case .checkpoint(let id, let point, let state): return change(id) { $0.checkpoint(point, state) }
         case .stage(let id, let part): return change(id) { $0.stage(part) }
+        case .stageEntries(let id, let retained): return change(id) { $0.stage(entries: retained) }
         case .installSnapshot(let id, let point, let state): return change(id) { $0.install(point, state) }
         case .trim(let id, let before): return change(id) { $0.trim(before) }
         }
@@ -254,7 +268,7 @@ struct SimulatedDisk {
 
     /// Removes checkpoints that the last process had not installed.
     mutating func forgetParts() {
-        for id in groups.keys { groups[id]!.staged = nil }
+        for id in groups.keys { _ = groups[id]!.stage(nil) }
     }
 }
 
@@ -304,18 +318,27 @@ extension SimulatedDisk.Group {
 
     fileprivate mutating func stage(_ part: ShardCheckpoint?) -> String? {
         staged = part == nil ? nil : staged ?? SimulatedDisk.Tables()
-        if let part { staged?.apply(part) }
+        if let part { staged?.apply(part) } else { stagedEntries = nil }
+        return nil
+    }
+
+    fileprivate mutating func stage(entries retained: RetainedEntries) -> String? {
+        if stagedEntries == nil { stagedEntries = retained } else { stagedEntries?.entries += retained.entries }
         return nil
     }
 
     fileprivate mutating func install(_ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
-        defer { staged = nil }
+        defer { (staged, stagedEntries) = (nil, nil) }
         guard point.index > base.index, point.index >= commit else { return nil }
         entries = []
         (before, base, commit) = (SimulatedDisk.Position(point), point, point.index)
         tables = staged ?? SimulatedDisk.Tables()
         tables.apply(state)
-        return nil
+        guard let retained = stagedEntries, let first = retained.entries.first else { return nil }
+        before.index = first.index.previous
+        (before.term, before.checksum) = (retained.previousTerm, retained.previousChecksum)
+        if let problem = append(retained.entries) { return problem }
+        return last.checksum == point.checksum ? nil : "has entries that do not lead to checkpoint \(point.index)"
     }
 
     fileprivate mutating func trim(_ first: LogIndex) -> String? {
