@@ -9,6 +9,23 @@ public struct ReplicaInquiry: Hashable, Sendable {
     public var question: Question
     /// Whether `states` also asks for hashes in which the order of arrays counts. From wire version 4 on.
     package var includesOrder = false
+    /// With `.standing`, from wire version 4 on.
+    package var trimPause: TrimPause?
+
+    /// The node trims none of its replicas for this long, so that a backup can copy them. Replaces the same backup's
+    /// earlier pause; 0 ends it.
+    package struct TrimPause: Hashable, Sendable {
+        package var backup: UInt64
+        package var milliseconds: UInt32
+
+        package init(backup: UInt64, milliseconds: UInt32) {
+            self.backup = backup
+            self.milliseconds = milliseconds
+        }
+
+        /// A pause expires, as its backup may have been killed.
+        package static let millisecondsMax: UInt32 = 60_000
+    }
 
     public enum Question: Hashable, Sendable {
         /// How far the log goes, as a `ReplicaStatus`.
@@ -111,7 +128,11 @@ extension ByteWriter {
         write(inquiry.node.rawValue)
         write(inquiry.group.rawValue)
         switch inquiry.question {
-        case .standing: write(UInt8(1))
+        case .standing:
+            guard let pause = inquiry.trimPause else { return write(UInt8(1)) }
+            write(UInt8(10))
+            write(pause.backup)
+            write(pause.milliseconds)
         case .entries(let from, let through):
             write(UInt8(2))
             write(from.rawValue)
@@ -148,7 +169,7 @@ extension ByteReader {
         let tag = try read(UInt8.self)
         let question: ReplicaInquiry.Question =
             switch tag {
-            case 1: .standing
+            case 1, 10: .standing
             case 2: .entries(from: try readIndex(), through: try readIndex())
             case 3: .digest(from: try readIndex(), through: try readIndex())
             case 4: .checkpoint(offset: try read())
@@ -160,6 +181,7 @@ extension ByteReader {
             }
         var inquiry = ReplicaInquiry(node: node, group: group, question: question)
         inquiry.includesOrder = tag == 9
+        if tag == 10 { inquiry.trimPause = ReplicaInquiry.TrimPause(backup: try read(), milliseconds: try read()) }
         return inquiry
     }
 

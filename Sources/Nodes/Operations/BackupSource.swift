@@ -98,7 +98,7 @@ package struct BackupSource {
 public struct BackupManifest: Codable, Hashable, Sendable {
     /// The version of the manifest; programs that know only lower ones refuse the backup.
     public var format = Self.newestFormat
-    /// The version of the journal's schema.
+    /// The version of the journal's schema that a program must know to restore the backup.
     public var schema = JournalFile.newestSchema
     /// The UUID of the cluster that it was made of.
     public var cluster: String

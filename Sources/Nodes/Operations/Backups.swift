@@ -1,6 +1,7 @@
 import Foundation
+import HoldfastDirectory
 public import HoldfastEntities
-import HoldfastJournal
+package import HoldfastJournal
 public import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -30,7 +31,7 @@ public enum Backups {
     ) async throws(OperationFailure) -> BackupManifest {
         try requireNew(folder)
         do {
-            return try await copy(cluster, into: folder, within: timeout, copying: progress)
+            return try await copy(cluster, into: folder, within: timeout, copying: progress).manifest
         } catch {
             throw discard(folder, after: error)
         }
@@ -42,14 +43,20 @@ public enum Backups {
         _ cluster: Cluster, into folder: String, within limit: Duration, withStates: Bool = false,
         released: () -> Void = {}, copying: @escaping OperationProgress,
         verifying: @escaping OperationProgress = { _, _ in }
-    ) async throws -> BackupManifest {
-        let cut = try await ConsistentCut.take(of: cluster, within: limit)
-        released()
-        let time = ISO8601DateFormatter().string(from: Date())
+    ) async throws -> (manifest: BackupManifest, verified: Verification) {
         let file = try JournalFile.openRecovered(directory: folder)
+        let (cut, time): (ConsistentCut, String)
         do {
-            var copy = ClusterCopy(of: cluster, at: cut, copiesStates: withStates, progress: copying)
-            try await copy.write(to: file)
+            let status = try await ConsistentCut.retrying(within: limit) { try await cluster.status() }
+            (cut, time) = try await TrimmingPause.of(cluster, status) {
+                var copy = ClusterCopy(of: cluster, to: file, copiesStates: withStates, progress: copying)
+                try await copy.copyCheckpoints(status)
+                let cut = try await ConsistentCut.take(of: cluster, within: limit)
+                released()
+                let time = ISO8601DateFormatter().string(from: Date())
+                try await copy.copyLogs(through: cut)
+                return (cut, time)
+            }
             try file.close()
         } catch {
             try? file.close()
@@ -61,7 +68,8 @@ public enum Backups {
         try JournalReader.makeSingleFile(path)
         let size = try FileManager.default.attributesOfItem(atPath: path)[.size] as? Int ?? 0
         let manifest = BackupManifest(
-            cluster: cut.cluster.description, takenAt: time, heldMilliseconds: cut.heldMilliseconds, fileBytes: size,
+            schema: try schema(of: path), cluster: cut.cluster.description, takenAt: time,
+            heldMilliseconds: cut.heldMilliseconds, fileBytes: size,
             shards: cut.shards.map { shard in
                 BackupManifest.Shard(
                     shard: shard.name, group: shard.group.rawValue, index: shard.point.index.rawValue,
@@ -71,8 +79,14 @@ public enum Backups {
         // Reads the result like a restore does.
         let backup = try BackupSource(folder: folder)
         defer { backup.reader.close() }
-        _ = try backup.verify(progress: verifying)
-        return manifest
+        return (manifest, try backup.verify(progress: verifying))
+    }
+
+    /// The oldest schema whose release can restore a backup. Until a cluster is finalized, that is the previous one.
+    private static func schema(of path: String) throws -> Int {
+        let reader = try JournalReader(file: path)
+        defer { reader.close() }
+        return reader.schemaNeeded(atFormat: try reader.replayDirectory().formatFloor)
     }
 
     /// Reads all of a backup, recomputes every checksum, and compares them with the manifest.

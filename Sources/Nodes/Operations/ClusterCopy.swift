@@ -1,6 +1,6 @@
 import HoldfastDirectory
 import HoldfastEngine
-package import HoldfastEntities
+import HoldfastEntities
 import HoldfastJournal
 package import HoldfastNode
 package import HoldfastPrimitives
@@ -16,7 +16,6 @@ import HoldfastShards
 package struct ConsistentCut {
     package struct ShardEnd: Sendable {
         package var name: String
-        package var id: ShardID
         package var group: GroupID
         package var owner: NodeID
         package var voters: [NodeID]
@@ -40,12 +39,17 @@ package struct ConsistentCut {
     package static func take(of cluster: Cluster, within timeout: Duration, pause: Duration = .zero) async throws
         -> ConsistentCut
     {
+        try await retrying(within: timeout) { try await attempt(cluster, pause) }
+    }
+
+    /// Repeats a step towards a cut until it succeeds.
+    static func retrying<Value>(within timeout: Duration, _ step: () async throws -> Value) async throws -> Value {
         let clock = ContinuousClock()
         let end = clock.now + timeout
         var last = "no owner answered"
         repeat {
             do {
-                return try await attempt(cluster, pause)
+                return try await step()
             } catch let failure as Failure {
                 last = failure.message
             }
@@ -63,12 +67,12 @@ package struct ConsistentCut {
         var shards: [ShardEnd] = []
         for shard in status.shards where shard.group != .directory {
             guard let owner = shard.owner else { throw Failure(.unavailable, "\(shard.shard) has no owner") }
-            guard let id = ShardID(shard.shard) else {
+            guard ShardID(shard.shard) != nil else {
                 throw Failure(.unreadableReply, "“\(shard.shard)” is not a shard")
             }
             shards.append(
                 ShardEnd(
-                    name: shard.shard, id: id, group: shard.group, owner: owner, voters: shard.voters,
+                    name: shard.shard, group: shard.group, owner: owner, voters: shard.voters,
                     point: FencePoint(index: .zero, term: .zero, checksum: 0)))
         }
         guard !shards.isEmpty else {
@@ -127,130 +131,252 @@ package struct ConsistentCut {
     }
 }
 
+/// Keeps the members of a cluster from trimming while a backup copies their entries.
+struct TrimmingPause {
+    private let cluster: Cluster
+    private let nodes: [NodeID]
+    private let backup = UInt64.random(in: .min ... .max)
+
+    private static let renewalInterval = Duration.seconds(10)
+
+    /// Runs `body` during a pause. Members with older programs, and those that do not answer, go on trimming; the copy
+    /// notices if that concerns it.
+    static func of<Value>(_ cluster: Cluster, _ status: ClusterStatus, during body: () async throws -> Value)
+        async throws -> Value
+    {
+        let members = status.members.filter { $0.isReachable && $0.format ?? 0 >= FormatVersion.fourth }
+        let pause = TrimmingPause(cluster: cluster, nodes: members.map(\.node))
+        await pause.send(ReplicaInquiry.TrimPause.millisecondsMax)
+        let renewals = Task {
+            while (try? await Task.sleep(for: renewalInterval)) != nil {
+                await pause.send(ReplicaInquiry.TrimPause.millisecondsMax)
+            }
+        }
+        let result: Result<Value, any Error>
+        do { result = .success(try await body()) } catch { result = .failure(error) }
+        renewals.cancel()
+        // In a task of its own, as this one may be cancelled.
+        await Task {
+            await renewals.value
+            await pause.send(0)
+        }.value
+        return try result.get()
+    }
+
+    private func send(_ milliseconds: UInt32) async {
+        await withDiscardingTaskGroup { group in
+            for node in nodes {
+                group.addTask {
+                    var inquiry = ReplicaInquiry(node: node, group: .directory, question: .standing)
+                    inquiry.trimPause = ReplicaInquiry.TrimPause(backup: backup, milliseconds: milliseconds)
+                    _ = await cluster.perform(.cluster(.replica(inquiry)), timeout: .seconds(2))
+                }
+            }
+        }
+    }
+}
+
 /// Copies every shard's log up to a consistent cut into one journal, from any healthy replicas; the owners come last.
+///
+/// A replica has only its newest checkpoint, which a trimmed log needs and which must not be after the cut. So
+/// `copyCheckpoints` comes before the cut, and `copyLogs` after it.
 struct ClusterCopy {
-    let cluster: Cluster
-    let cut: ConsistentCut
-    let progress: OperationProgress
-    /// Also copies each shard's checkpoint, unless it is newer than the cut.
-    let copiesStates: Bool
-    private var entries = 0
-    /// The cluster has had writes since the cut.
+    private let cluster: Cluster
+    private let file: JournalFile
+    private let progress: OperationProgress
+    /// Also copies the checkpoint of each shard that is not trimmed, unless it is newer than the cut.
+    private let copiesStates: Bool
+    /// The logs that `copyCheckpoints` has begun.
+    private var begun: [GroupID: Log] = [:]
+    /// Entries that are copied or trimmed, and all that are known.
+    private var (entries, total): (Int64, Int64) = (0, 0)
+    /// The cluster has had writes since the copy began.
     private var isThrottled = false
-    private let total: Int64
 
     /// How long to wait for a replica that has not reached the cut.
     private static let timeLimit = Duration.seconds(5)
 
-    init(of cluster: Cluster, at cut: ConsistentCut, copiesStates: Bool, progress: @escaping OperationProgress) {
+    init(of cluster: Cluster, to file: JournalFile, copiesStates: Bool, progress: @escaping OperationProgress) {
         self.cluster = cluster
-        self.cut = cut
+        self.file = file
         self.copiesStates = copiesStates
         self.progress = progress
-        total = cut.shards.reduce(0) { $0 &+ Int64(clamping: $1.point.index.rawValue) }
-    }
-
-    mutating func write(to file: JournalFile) async throws {
-        var batch = WriteBatch()
-        // No node has this number, so the copy cannot be used as a node's folder.
-        batch.adoptCluster(cut.cluster, node: NodeID(.max), name: "backup")
-        try file.write(batch)
-        let followers = cut.directoryMembers.filter { $0 != cut.coordinator }
-        try await copy(
-            Log(name: "directory", group: .directory, end: cut.directory), from: [cut.coordinator] + followers, to: file
-        )
-        for shard in cut.shards {
-            let log = Log(
-                name: shard.name, group: shard.group, id: shard.id, end: shard.point.index,
-                expectedChecksum: shard.point.checksum)
-            try await copy(log, from: shard.voters.filter { $0 != shard.owner } + [shard.owner], to: file)
-        }
     }
 
     /// A group's log, and how much of it has been copied.
     private struct Log {
         var name: String
         var group: GroupID
-        /// Nil for the directory.
-        var id: ShardID?
-        var end: LogIndex
-        var expectedChecksum: UInt64?
         var isTrimmed = false
         var next = LogIndex(1)
         var checksum: UInt64 = 0
         var batch = WriteBatch()
+
+        init(_ name: String, _ group: GroupID, voters: [NodeID]) {
+            self.name = name
+            self.group = group
+            let id = group == .directory ? nil : ShardID(name)
+            batch.createGroup(
+                GroupDescriptor(
+                    group: group, kind: id?.kind ?? "", number: id?.number ?? 0,
+                    configuration: Configuration(voters: voters.sorted())))
+        }
     }
 
-    private mutating func copy(_ log: Log, from nodes: [NodeID], to file: JournalFile) async throws {
+    /// Copies the trimmed logs up to their checkpoints. One that no replica sends now is left to `copyLogs`.
+    mutating func copyCheckpoints(_ status: ClusterStatus) async throws {
+        total = status.shards.reduce(0) { $0 &+ Int64(clamping: $1.commit?.rawValue ?? 0) }
+        var silent = Set(status.members.filter { !$0.isReachable }.map(\.node))
+        for shard in status.shards {
+            var log = Log(shard.shard, shard.group, voters: shard.voters)
+            let nodes = shard.voters.filter { $0 != shard.owner } + shard.voters.filter { $0 == shard.owner }
+            for node in nodes where !silent.contains(node) {
+                do {
+                    let replica = try await cluster.replicaStatus(of: shard.group, on: node, timeout: .seconds(2))
+                    if replica.first > log.next { try await copyStart(of: &log, from: node, through: nil) }
+                    break
+                } catch let failure as Failure {
+                    if [.timedOut, .unavailable].contains(failure.code) { silent.insert(node) }
+                }
+            }
+            // Its batch is empty once the group is in the file.
+            if log.batch.isEmpty { begun[shard.group] = log }
+        }
+    }
+
+    mutating func copyLogs(through cut: ConsistentCut) async throws {
+        total = cut.shards.reduce(Int64(clamping: cut.directory.rawValue)) {
+            $0 &+ Int64(clamping: $1.point.index.rawValue)
+        }
+        var batch = WriteBatch()
+        // No node has this number, so the copy cannot be used as a node's folder.
+        batch.adoptCluster(cut.cluster, node: NodeID(.max), name: "backup")
+        try file.write(batch)
+        let members = [cut.coordinator] + cut.directoryMembers.filter { $0 != cut.coordinator }
+        try await copy(
+            begun[.directory] ?? Log("directory", .directory, voters: members), through: cut.directory, from: members)
+        for shard in cut.shards {
+            try await copy(
+                begun[shard.group] ?? Log(shard.name, shard.group, voters: shard.voters), through: shard.point.index,
+                checksum: shard.point.checksum, from: shard.voters.filter { $0 != shard.owner } + [shard.owner])
+        }
+        while try file.reclaim() {}
+    }
+
+    private mutating func copy(_ log: Log, through end: LogIndex, checksum: UInt64? = nil, from nodes: [NodeID])
+        async throws
+    {
         var log = log
-        let descriptor = GroupDescriptor(
-            group: log.group, kind: log.id?.kind ?? "", number: log.id?.number ?? 0,
-            configuration: Configuration(voters: nodes.sorted()))
-        log.batch.createGroup(descriptor)
         var states: WholeCheckpoint?
-        for node in nodes where copiesStates && log.id != nil && states == nil {
-            states = try? await checkpoint(of: log.group, on: node, through: log.end)
+        for node in nodes where copiesStates && log.group != .directory && !log.isTrimmed && states == nil {
+            states = try? await checkpoint(of: log.group, on: node, through: end)
         }
         var failures: [String] = []
         for node in nodes {
             do {
-                try await copyRest(of: &log, from: node, to: file)
+                try await copyRest(of: &log, through: end, from: node)
             } catch let failure as Failure {
                 // Another replica continues where this one ended, as their logs are equal up to the cut.
                 failures.append("node \(node): \(failure.message)")
                 continue
             }
-            if let expected = log.expectedChecksum, expected != log.checksum {
+            if let checksum, checksum != log.checksum {
                 throw OperationFailure.corrupt(
-                    "\(log.name) on node \(node) differs from its owner's copy at entry \(log.end). Nothing was made. "
+                    "\(log.name) on node \(node) differs from its owner's copy at entry \(end). Nothing was made. "
                         + "`holdfast journal verify --connect` finds the first difference.")
             }
             if let states, !log.isTrimmed { log.batch.checkpoint(log.group, at: states.point, states.state) }
+            // A node may have failed after some of the entries before its checkpoint.
+            log.batch.stage(log.group, nil)
             return try file.write(log.batch)
         }
         throw OperationFailure(
             .unavailable, "no-replica",
-            "no replica could send \(log.name) up to entry \(log.end): \(failures.joined(separator: "; ")). "
+            "no replica could send \(log.name) up to entry \(end): \(failures.joined(separator: "; ")). "
                 + "Nothing was made; try again.")
     }
 
-    private mutating func copyRest(of log: inout Log, from node: NodeID, to file: JournalFile) async throws {
+    private mutating func copyRest(of log: inout Log, through end: LogIndex, from node: NodeID) async throws {
         let group = log.group
-        let replica = try await reach(log.end, of: group, on: node)
-        if replica.committed > log.end { isThrottled = true }
-        if replica.first > log.next {
-            // The first entries are trimmed, so the copy begins with the checkpoint.
-            let start = try await checkpoint(of: group, on: node, through: log.end)
-            log.batch.startLog(group, after: start)
-            log.isTrimmed = true
-            log.next = start.point.index.next
-            log.checksum = start.point.checksum
-        }
-        while log.next <= log.end {
-            let begun = ContinuousClock.now
-            let read = try await cluster.entries(of: group, on: node, from: log.next, through: log.end)
-            guard let last = read.last, read.first?.index == log.next else {
-                throw Failure(.unreadableReply, "it did not send entry \(log.next)")
-            }
-            log.checksum = try Self.checksum(of: read, after: log.checksum)
+        let replica = try await reach(end, of: group, on: node)
+        if replica.committed > end { isThrottled = true }
+        if replica.first > log.next, log.next <= end { try await copyStart(of: &log, from: node, through: end) }
+        while log.next <= end {
+            let read = try await page(of: group, on: node, log.next...end, after: log.checksum)
+            let last = read[read.count - 1]
             log.batch.append(group, read)
             log.batch.hardState(group, term: last.term, vote: nil)
             log.batch.commit(group, last.index)
-            log.next = last.index.next
-            entries += read.count
-            progress(Int64(entries), total)
-            if log.batch.payloadBytes >= JournalFile.copyBatchBytes {
-                try file.write(log.batch)
-                log.batch.removeAll()
-            }
-            // If the cluster is being written to, the copy uses at most half of the time.
-            if isThrottled { try await Task.sleep(for: ContinuousClock.now - begun) }
+            (log.next, log.checksum) = (last.index.next, last.checksum)
+            try writeIfFull(&log.batch)
         }
     }
 
-    /// Verifies the chain of checksums, and returns its end.
-    private static func checksum(of entries: [Entry], after previous: UInt64) throws -> UInt64 {
-        try entries.reduce(previous) { previous, entry in
+    /// Replaces what is copied of a log by a node's checkpoint, and the entries that the node has kept before it.
+    ///
+    /// Both come from one node, the entries last: only there are the entities that the checkpoint has erased blank.
+    private mutating func copyStart(of log: inout Log, from node: NodeID, through end: LogIndex?) async throws {
+        let group = log.group
+        let before = try await cluster.replicaStatus(of: group, on: node)
+        let start = try await checkpoint(of: group, on: node, through: end)
+        let replica = try await cluster.replicaStatus(of: group, on: node)
+        if replica.committed > before.committed { isThrottled = true }
+        try file.write(log.batch)
+        log.batch.removeAll()
+        var batch = WriteBatch()
+        // Another node may have sent some entries.
+        batch.stage(group, nil)
+        var next = max(replica.first, LogIndex(2))
+        entries &+= Int64(clamping: next - log.next)
+        if next <= start.point.index {
+            let previous = try await cluster.digest(of: group, on: node, from: next.previous, through: next.previous)
+            guard previous.damage == nil else { throw Failure(.unavailable, "it has trimmed entry \(next) meanwhile") }
+            var checksum = previous.checksum
+            while next <= start.point.index {
+                let read = try await page(of: group, on: node, next...start.point.index, after: checksum)
+                // Nodes do not tell the term of a trimmed entry. Only the first entry of a backup's log depends on it,
+                // by not having a lower one.
+                batch.stage(
+                    group,
+                    entries: RetainedEntries(previousTerm: read[0].term, previousChecksum: checksum, entries: read))
+                (next, checksum) = (read[read.count - 1].index.next, read[read.count - 1].checksum)
+                try writeIfFull(&batch)
+            }
+            guard checksum == start.point.checksum else {
+                throw Failure(.unreadableReply, "its checkpoint does not match its entry \(start.point.index)")
+            }
+        }
+        batch.startLog(group, after: start)
+        try file.write(batch)
+        (log.isTrimmed, log.next, log.checksum) = (true, start.point.index.next, start.point.checksum)
+    }
+
+    /// The first entries of a range, at least one, with their checksums verified.
+    private mutating func page(
+        of group: GroupID, on node: NodeID, _ range: ClosedRange<LogIndex>, after checksum: UInt64
+    ) async throws -> [Entry] {
+        let started = ContinuousClock.now
+        let read = try await cluster.entries(of: group, on: node, from: range.lowerBound, through: range.upperBound)
+        guard read.first?.index == range.lowerBound else {
+            throw Failure(.unreadableReply, "it did not send entry \(range.lowerBound)")
+        }
+        try Self.verify(read, after: checksum)
+        entries &+= Int64(read.count)
+        progress(min(entries, total), total)
+        // If the cluster is being written to, the copy reads for at most half of the time.
+        if isThrottled { try await Task.sleep(for: ContinuousClock.now - started) }
+        return read
+    }
+
+    private func writeIfFull(_ batch: inout WriteBatch) throws {
+        guard batch.payloadBytes >= JournalFile.copyBatchBytes else { return }
+        try file.write(batch)
+        batch.removeAll()
+    }
+
+    /// Verifies the chain of checksums.
+    private static func verify(_ entries: [Entry], after previous: UInt64) throws {
+        _ = try entries.reduce(previous) { previous, entry in
             guard entry.follows(previous) else {
                 throw Failure(.unreadableReply, "the checksum of its entry \(entry.index) is wrong")
             }
@@ -273,14 +399,14 @@ struct ClusterCopy {
     }
 
     private func checkpoint(
-        of group: GroupID, on node: NodeID, through end: LogIndex
+        of group: GroupID, on node: NodeID, through end: LogIndex?
     ) async throws(Failure) -> WholeCheckpoint {
         let found = try await cluster.checkpoint(of: group, on: node)
-        guard found.point.index <= end else {
+        if let end, found.point.index > end {
             throw Failure(
                 .unavailable,
-                "its log is trimmed, and its checkpoint (entry \(found.point.index)) is newer than the cut "
-                    + "(\(end)): try again, or raise --retain")
+                "it has trimmed its log during the backup, and its checkpoint (entry \(found.point.index)) is newer "
+                    + "than the cut (\(end))")
         }
         do throws(MalformedBytes) {
             return WholeCheckpoint(point: found.point, state: try ShardCheckpoint(encoded: found.bytes))

@@ -15,6 +15,16 @@ package enum Exporter {
     package static func write(
         _ reader: JournalReader, progress: OperationProgress = { _, _ in }, line: ([UInt8]) throws -> Void
     ) throws -> Int {
+        guard try reader.shards().contains(where: { $0.firstIndex > LogIndex(1) }) else {
+            return try writeLines(reader, progress, line)
+        }
+        // A running node would trim the oldest entries before they are read.
+        return try reader.withSnapshot { try writeLines(reader, progress, line) }
+    }
+
+    private static func writeLines(
+        _ reader: JournalReader, _ progress: OperationProgress, _ line: ([UInt8]) throws -> Void
+    ) throws -> Int {
         var (lines, digest) = (0, UInt64(0))
         func write(_ value: some Encodable) throws {
             let bytes = try JSON.encode(value) + [UInt8(ascii: "\n")]
@@ -24,17 +34,28 @@ package enum Exporter {
         }
         let directory = try reader.replayDirectory()
         let total = try reader.rowCountMax()
+        let shards = try reader.shards().filter { $0.group != .directory }
+        let hasRetained = shards.contains { $0.firstIndex > LogIndex(1) && $0.firstIndex <= $0.checkpointIndex }
         try write(
             ExportLine.Header(
+                format: hasRetained ? 2 : 1,
                 cluster: try reader.identity().cluster?.description ?? "",
                 exportedAt: Timestamp.iso8601(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)),
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
                     ExportLine.Header.Kind(name: $0.name, shards: $0.shards, replication: $0.replication)
                 }))
         var entries = 0
-        for shard in try reader.shards() where shard.group != .directory {
+        func writeEntries(of shard: ShardStatus, from first: LogIndex, through last: LogIndex? = nil) throws {
+            try reader.forEachBatch(of: shard, from: first, through: last) { read in
+                for entry in read { try write(ExportLine.Body(entry, of: shard.shard)) }
+                entries += read.count
+                progress(Int64(entries), total)
+            }
+        }
+        for shard in shards {
             var next = shard.firstIndex
             if next > LogIndex(1), let checkpoint = try reader.checkpoint(of: shard.group) {
+                try writeEntries(of: shard, from: next, through: checkpoint.point.index)
                 var start = ExportLine.Body(
                     shard: shard.shard, index: checkpoint.point.index.rawValue, term: checkpoint.point.term.rawValue,
                     type: "checkpoint")
@@ -42,11 +63,7 @@ package enum Exporter {
                 try write(start)
                 next = checkpoint.point.index.next
             }
-            try reader.forEachBatch(of: shard, from: next) { read in
-                for entry in read { try write(ExportLine.Body(entry, of: shard.shard)) }
-                entries += read.count
-                progress(Int64(entries), total)
-            }
+            try writeEntries(of: shard, from: next)
         }
         try write(ExportLine.End(lines: lines, digest: hexadecimal(digest)))
         return entries
@@ -55,13 +72,14 @@ package enum Exporter {
 
 /// A line of an export. `docs/reference/journal-format.md` describes them.
 enum ExportLine {
-    /// The version of the export; programs that know only lower ones refuse the file.
-    static let newestFormat = 1
+    /// The version of the export; programs that know only lower ones refuse the file. Format 2 has entries before
+    /// a checkpoint, and is used only if there are such.
+    static let newestFormat = 2
 
     /// The first line.
     struct Header: Codable {
         var holdfast = "export"
-        var format = ExportLine.newestFormat
+        var format: Int
         var cluster: String
         var exportedAt: String
         var kinds: [Kind]

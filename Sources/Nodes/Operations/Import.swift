@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastDirectory
 import HoldfastEngine
+import HoldfastEntities
 import HoldfastJSON
 import HoldfastJournal
 import HoldfastPrimitives
@@ -22,6 +23,8 @@ package struct Importer {
     private var directory = DirectoryState()
     private var shard: ShardImporter?
     private var done: Set<String> = []
+    /// Whether the export's format allows entries before a checkpoint.
+    private var hasRetained = false
 
     package init(name: String) { self.name = name }
 
@@ -65,7 +68,7 @@ package struct Importer {
         OperationFailure.corrupt("line \(lines.number) of \(name) cannot be used: \(reason). Nothing was made.")
     }
 
-    private func header(_ lines: inout LineSource) throws -> [KindRecord] {
+    private mutating func header(_ lines: inout LineSource) throws -> [KindRecord] {
         guard let line = try lines.next() else {
             throw OperationFailure.corrupt(
                 "\(name) is empty: `holdfast journal export` makes an export. Nothing was made.")
@@ -76,6 +79,7 @@ package struct Importer {
         if let format = value["format"]?.integer, format > ExportLine.newestFormat {
             throw OperationFailure.newerVersion(name, "format \(format)", supported: ExportLine.newestFormat)
         }
+        hasRetained = value["format"]?.integer == 2
         do throws(JSONError) {
             var first: UInt32 = 1
             return try JSON.decode(ExportLine.Header.self, from: line).kinds.map { kind in
@@ -89,12 +93,12 @@ package struct Importer {
     }
 
     private mutating func open(_ name: String, _ file: JournalFile) throws {
-        try shard?.write(file)
+        try shard?.finish(file)
         guard let record = directory.shards.first(where: { $0.name == name }),
             let kind = directory.kinds.first(where: { $0.name == record.kind })
         else { throw InvalidLine("the first line names no shard “\(name)”") }
         guard done.insert(name).inserted else { throw InvalidLine("the lines of \(name) are not consecutive") }
-        shard = ShardImporter(record, of: kind)
+        shard = ShardImporter(record, of: kind, mayBeginLate: hasRetained)
         summary.shards += 1
     }
 
@@ -110,7 +114,7 @@ package struct Importer {
                 "its digest is \(end.digest!), but the lines have \(digest): the file is damaged. If you have "
                     + "edited it, remove “digest”")
         }
-        try shard?.write(file)
+        do { try shard?.finish(file) } catch let reason as InvalidLine { throw invalid(lines, reason.reason) }
         for record in directory.shards where !done.contains(record.name) {
             var batch = WriteBatch()
             batch.createGroup(record.newGroup)
@@ -126,14 +130,20 @@ package struct Importer {
 private struct ShardImporter {
     let shard: ShardRecord
     private let kind: KindRecord
+    private let mayBeginLate: Bool
     private var log = NewLog()
     private var term = Term.zero
     private var batch = WriteBatch()
-    /// The next revision of each entity seen. Unknown entities may have any if there is a checkpoint.
+    /// The next revision of each entity seen. Unknown entities may have any in a trimmed shard.
     private var revisions: [[UInt8]: UInt64] = [:]
-    private var hasCheckpoint = false
+    /// The revisions of erasures, by the hashes of their ids: an id that is used again continues there.
+    private var erased: [UniqueID: [UInt64: UInt64]] = [:]
+    private var isTrimmed = false
+    /// Entries of a trimmed shard whose checkpoint has not come yet.
+    private var isBeforeCheckpoint = false
 
-    init(_ shard: ShardRecord, of kind: KindRecord) {
+    init(_ shard: ShardRecord, of kind: KindRecord, mayBeginLate: Bool) {
+        self.mayBeginLate = mayBeginLate
         self.shard = shard
         self.kind = kind
         batch.createGroup(shard.newGroup)
@@ -145,11 +155,19 @@ private struct ShardImporter {
         }
         term = Term(body.term)
         if body.type == "checkpoint" { return try begin(body) }
+        if mayBeginLate, log.next == LogIndex(1), (2..<1 << 62).contains(body.index) {
+            log.begin(at: LogIndex(body.index))
+            (isTrimmed, isBeforeCheckpoint) = (true, true)
+        }
         guard body.index == log.next.rawValue else {
             throw InvalidLine("entry \(body.index) of \(body.shard) comes where \(log.next) should be")
         }
         let (type, payload) = try entry(body)
-        batch.append(shard.group, [log.append(term: Term(body.term), type, payload)])
+        if isBeforeCheckpoint {
+            batch.stage(shard.group, entries: log.retain([(term, type, payload)]))
+        } else {
+            batch.append(shard.group, [log.append(term: term, type, payload)])
+        }
         if batch.payloadBytes >= JournalFile.copyBatchBytes { try write(file) }
     }
 
@@ -163,12 +181,18 @@ private struct ShardImporter {
         case "record":
             let record = try body.record()
             // It concerns the shard, not an entity.
-            if record.entity.isEmpty { return (.record, record.encoded()) }
+            if record.entity.isEmpty {
+                for erasure in record.erasures {
+                    erased[erasure.pepper, default: [:]][erasure.entity] = erasure.revision
+                }
+                return (.record, record.encoded())
+            }
             guard kind.shard(of: record.entity) == shard.number else {
                 throw InvalidLine("the entity “\(body.entity ?? "")” does not belong to \(body.shard)")
             }
             let count = (try? JSON.decode([JSONText].self, from: record.events).count) ?? 0
-            let expected = revisions[record.entity] ?? (hasCheckpoint ? record.firstRevision : 1)
+            let origin = erased.compactMap { $0.value[Erasure.hash(record.entity, $0.key)] }.max() ?? 0
+            let expected = max(revisions[record.entity] ?? (isTrimmed ? record.firstRevision : 1), origin &+ 1)
             guard count == 0 || record.firstRevision == expected else {
                 throw InvalidLine(
                     "revision \(record.firstRevision) of “\(body.entity ?? "")” comes where \(expected) should be")
@@ -182,8 +206,9 @@ private struct ShardImporter {
     }
 
     private mutating func begin(_ body: ExportLine.Body) throws {
-        guard log.next == LogIndex(1), body.index > 0, body.index < UInt64(Int64.max) else {
-            throw InvalidLine("a checkpoint must come before all entries of its shard")
+        let isFirst = log.next == LogIndex(1) && (1..<1 << 62).contains(body.index)
+        guard isFirst || (isBeforeCheckpoint && body.index == log.next.previous.rawValue && term == log.term) else {
+            throw InvalidLine("a checkpoint must come first in its shard, or after its own entry in a trimmed one")
         }
         guard let bytes = body.bytes, var state = try? ShardCheckpoint(encoded: bytes),
             state.index.rawValue == body.index
@@ -192,15 +217,23 @@ private struct ShardImporter {
         state.checksum = 0
         let point = SnapshotPoint(
             index: LogIndex(body.index), term: Term(body.term), checksum: 0, configuration: NewCluster.alone)
-        batch.startLog(shard.group, after: log.begin(after: WholeCheckpoint(point: point, state: state)))
-        hasCheckpoint = true
+        let checkpoint = WholeCheckpoint(point: point, state: state)
+        batch.startLog(shard.group, after: isFirst ? log.begin(after: checkpoint) : log.rebased(checkpoint))
+        (isTrimmed, isBeforeCheckpoint) = (true, false)
     }
 
-    mutating func write(_ file: JournalFile) throws {
+    mutating func finish(_ file: JournalFile) throws {
+        guard !isBeforeCheckpoint else {
+            throw InvalidLine("\(shard.name) does not begin with entry 1, and has no checkpoint")
+        }
+        try write(file)
+    }
+
+    private mutating func write(_ file: JournalFile) throws {
         guard !batch.isEmpty else { return }
         let (group, last) = (shard.group, log.next.previous)
         batch.hardState(group, term: term, vote: nil)
-        if last > .zero { batch.commit(group, last) }
+        if last > .zero, !isBeforeCheckpoint { batch.commit(group, last) }
         try file.write(batch)
         batch.removeAll()
     }

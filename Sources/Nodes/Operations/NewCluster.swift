@@ -112,6 +112,18 @@ struct NewLog {
         return rebased
     }
 
+    /// Starts a trimmed log at an entry before its checkpoint. The chain begins there.
+    mutating func begin(at first: LogIndex) { next = first }
+
+    /// Like `append`, for entries up to the checkpoint of a trimmed log.
+    mutating func retain(_ entries: [(term: Term, type: EntryType, payload: [UInt8])]) -> RetainedEntries {
+        // The term before the first entry only must not be higher than that entry's.
+        var retained = RetainedEntries(
+            previousTerm: entries.first?.term ?? term, previousChecksum: checksum, entries: [])
+        for entry in entries { retained.entries.append(append(term: entry.term, entry.type, entry.payload)) }
+        return retained
+    }
+
     /// Starts after a checkpoint without its entries. Its checksum begins the new chain.
     mutating func begin(after checkpoint: WholeCheckpoint) -> WholeCheckpoint {
         checksum = checkpoint.point.checksum
@@ -163,7 +175,14 @@ extension JournalReader {
         while next <= last {
             let batch = try entries(replica.group, from: next, through: last, bytesMax: JournalFile.copyBatchBytes)
                 .entries
-            guard let end = batch.last else { return }
+            guard let end = batch.last else {
+                // A running node may have replaced entries that were not committed.
+                if next > replica.commitIndex { return }
+                throw OperationFailure(
+                    .unavailable, "no-replica",
+                    "entry \(next) of \(replica.shard) is no longer in \(path): its node has trimmed or moved the "
+                        + "shard meanwhile. Nothing was made; try again.")
+            }
             try body(batch)
             next = end.index.next
         }
@@ -175,7 +194,8 @@ extension JournalReader {
         guard let replica = try shards().first(where: { $0.group == .directory }) else { throw noCluster }
         var state = DirectoryState()
         let checkpoint = try checkpoint(of: .directory)
-        if let row = checkpoint?.state.entities.first {
+        if let checkpoint {
+            guard let row = checkpoint.state.entities.first else { throw JournalError.missingDirectoryState(path) }
             state = try JSON.decode(DirectoryState.self, from: row.stored().state)
         }
         try forEachBatch(of: replica, from: checkpoint?.point.index.next ?? LogIndex(1)) { entries in

@@ -98,8 +98,9 @@ package struct Restoration {
         guard let latest = starts.max(by: { $0.1 < $1.1 }), latest.1 > until else { return points }
         throw OperationFailure(
             .refused, "too-early",
-            "\(latest.0) begins after that time, as its journal was trimmed (--retain). The oldest moment that "
-                + "this journal can be restored to is \(text(latest.1)). Nothing was made.")
+            "\(latest.0) is trimmed (--retain), so it cannot go back before its checkpoint: the states of earlier "
+                + "moments are gone, even where their events are kept. The oldest moment that this journal can be "
+                + "restored to is \(text(latest.1)). Nothing was made; restore an earlier backup.")
     }
 
     /// - Parameters:
@@ -131,7 +132,18 @@ package struct Restoration {
                     "\(replica.shard) was trimmed, and its checkpoint is missing. Try another backup.")
             }
             try eraser.strip(&start.state)
-            batch.startLog(shard.group, after: log.begin(after: start))
+            try file.write(batch)
+            batch.removeAll()
+            log.begin(at: replica.firstIndex)
+            try source.forEachBatch(of: replica, from: log.next, through: start.point.index) { read in
+                var retained = WriteBatch()
+                retained.stage(shard.group, entries: log.retain(read.map { ($0.term, $0.type, eraser.pass($0)) }))
+                try file.write(retained)
+                summary.entries += read.count
+                progress(Int64(summary.entries))
+            }
+            let hasEntries = replica.firstIndex <= start.point.index
+            batch.startLog(shard.group, after: hasEntries ? log.rebased(start) : log.begin(after: start))
             checkpoint = nil
         }
         try file.write(batch)

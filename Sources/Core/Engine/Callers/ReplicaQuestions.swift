@@ -15,6 +15,7 @@ extension Engine {
         let committed = min(replica.raft.commit, replica.raft.durableIndex)
         switch inquiry.question {
         case .standing:
+            if let pause = inquiry.trimPause { pauseTrimming(pause) }
             let status = ReplicaStatus(
                 term: replica.raft.term, isLeader: replica.servingTerm != nil, first: replica.raft.firstAvailable,
                 committed: committed)

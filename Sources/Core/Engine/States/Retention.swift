@@ -1,4 +1,5 @@
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
 
 /// Decides which entries of a replica are trimmed, on nodes that keep a limited history.
@@ -25,7 +26,7 @@ struct Retention {
     }
 
     /// Entries before this one are trimmed, or about to be.
-    private var trimming: LogIndex = .zero
+    private(set) var trimming: LogIndex = .zero
     /// A consumer is so far behind that entries are trimmed before it has read them.
     private(set) var isLeavingConsumers = false
 
@@ -52,10 +53,12 @@ struct Retention {
     }
 }
 
-/// How far all consumers have read.
+/// How far all consumers have read, and which backups are reading.
 struct ConsumerPositions {
     /// By kind and shard; nil if not reported since the last tick.
     fileprivate var through: [String: [LogIndex]]?
+    /// Until when each backup has paused trimming.
+    fileprivate var backups: [UInt64: Instant] = [:]
 
     fileprivate func consumed(of replica: Replica) -> Retention.Consumed {
         guard replica.isShard else { return .noConsumers }
@@ -68,13 +71,21 @@ struct ConsumerPositions {
 extension Engine {
     func trim() {
         guard settings.retainedEntries != nil else { return }
-        // The serving code may need the entries to make the checkpoint's states, so a migration comes first.
+        // Valid for one tick, as there may be new consumers.
+        defer { consumers.through = nil }
+        guard !consumers.backups.values.contains(where: { $0 > now }) else { return }
+        // The serving code may need the entries to make the checkpoint's states, so a migration comes first. A follower
+        // that is sent a checkpoint needs those before and after it.
         for replica in consumers.through == nil ? activeReplicas : replicas
-        where !replica.isInstalling && isMigrated(replica) {
+        where !replica.isInstalling && !replica.sender.isSending && isMigrated(replica) {
             trim(replica)
         }
-        // Valid for one tick, as there may be new consumers.
-        consumers.through = nil
+    }
+
+    func pauseTrimming(_ pause: ReplicaInquiry.TrimPause) {
+        let time = Span.milliseconds(Int64(min(pause.milliseconds, ReplicaInquiry.TrimPause.millisecondsMax)))
+        consumers.backups[pause.backup] = now + time
+        consumers.backups = consumers.backups.filter { $0.value > now }
     }
 
     private func trim(_ replica: Replica) {

@@ -29,9 +29,9 @@ struct ClusterBackup: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let manifest = try await Self.make(to, from: cluster, isQuiet: output.json)
+        let (manifest, verified) = try await Self.make(to, from: cluster, isQuiet: output.json)
         let shards = counted(manifest.shards.count, "shard")
-        let entries = counted(manifest.shards.reduce(UInt64(0)) { $0 &+ $1.index }, "entry", "entries")
+        let entries = counted(verified.shardEntries, "entry", "entries")
         output.show(
             BackupReport(manifest),
             text: "\(to): \(shards) of cluster \(manifest.cluster) with \(entries), verified; commands paused for "
@@ -40,7 +40,7 @@ struct ClusterBackup: AsyncParsableCommand {
     }
 
     static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool, withStates: Bool = false) async throws
-        -> BackupManifest
+        -> (manifest: BackupManifest, verified: Verification)
     {
         let folder = try NewFolder(path, for: "backup")
         defer { folder.discard() }
@@ -48,14 +48,14 @@ struct ClusterBackup: AsyncParsableCommand {
         let verifying = ProgressBar("verifying", isQuiet: isQuiet)
         defer { verifying.end() }
         do {
-            let manifest = try await cluster.withCluster {
+            let made = try await cluster.withCluster {
                 try await Backups.copy(
                     $0, into: folder.draft, within: cluster.limit, withStates: withStates,
                     // Not earlier, as callers wait for this process while shards are paused.
                     released: ProcessPriority.lower, copying: copying.show, verifying: verifying.show)
             }
             try folder.moveIntoPlace()
-            return manifest
+            return made
         } catch {
             throw folder.explaining(error)
         }

@@ -1,0 +1,134 @@
+import Foundation
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastJournal
+import HoldfastNode
+import HoldfastPrimitives
+import HoldfastProtocol
+import Testing
+
+@testable import HoldfastOperations
+
+/// Backups, restores, exports and imports of a cluster that trims its logs.
+@Suite(.serialized, .timeLimit(.minutes(2))) struct RetainedHistoryTests {
+    private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
+        .path
+
+    private func start(_ name: String, retaining count: Int?, format: UInt32 = FormatVersion.newest) async throws
+        -> Node
+    {
+        var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
+        configuration.listenAddress = "127.0.0.1:0"
+        (configuration.engine.checkpointEntries, configuration.engine.retainedEntries) = (20, count)
+        configuration.engine.unreadEntriesMax = 0
+        configuration.engine.formats = FormatVersion.oldest...format
+        let node = try await Node.start(configuration, kinds: [Counter.self])
+        try await node.waitUntilReady()
+        return node
+    }
+
+    private func reading<Value>(_ path: String, _ body: (JournalReader) throws -> Value) throws -> Value {
+        let reader = try JournalReader(file: "\(folder)/\(path)")
+        defer { reader.close() }
+        return try body(reader)
+    }
+
+    private func shard(_ path: String) throws -> ShardStatus {
+        try #require(try reading(path) { try $0.shards() }.first { $0.shard == "counter/0" })
+    }
+
+    private func revisions(_ path: String) throws -> [UInt64] {
+        let group = try shard(path).group
+        return try reading(path) { try $0.events(group, entity: Array("c".utf8), after: 0, limit: 999) }.map(\.revision)
+    }
+
+    private func exportAndImport(_ path: String, to name: String) throws {
+        var text: [UInt8] = []
+        _ = try reading(path) { reader in try Exporter.write(reader) { text += $0 } }
+        try Data(text).write(to: URL(fileURLWithPath: "\(folder)/export"))
+        var (lines, importer) = (try LineSource(path: "\(folder)/export"), Importer(name: "export"))
+        defer { lines.end() }
+        try importer.write(&lines, to: "\(folder)/\(name)") { _ in }
+    }
+
+    @Test func `a backup, its restore, and the import of its export have every event that the node keeps`() async throws
+    {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one", retaining: 100)
+        let counters = try await node.entities(Counter.self, shards: 1)
+        for _ in 0..<200 { try await counters["c"].send(Counter.Increment(by: 1)) }
+        while try revisions("one/journal.db") != Array(101...200) { try await Task.sleep(for: .milliseconds(20)) }
+        let cluster = try await Cluster.connect(to: [node.address])
+        try await Backups.take(of: cluster, to: "\(folder)/backup")
+        await cluster.close()
+        await node.stop()
+
+        try Backups.verify("\(folder)/backup", kinds: [Counter.self])
+        try Backups.restore("\(folder)/backup", to: "\(folder)/restored")
+        try exportAndImport("backup/shards.db", to: "imported")
+        for path in ["backup/shards.db", "restored/journal.db", "imported/journal.db"] {
+            #expect(try revisions(path) == Array(101...200), "\(path)")
+        }
+        #expect(try reading("backup/shards.db") { try $0.verify() }.shardEntries == 100)
+        for name in ["restored", "imported"] {
+            let again = try await start(name, retaining: nil)
+            let counter = try await again.entities(Counter.self, shards: 1)["c"]
+            #expect(try await counter.send(Counter.Increment(by: 1)).reply == 201)
+            await again.stop()
+        }
+    }
+
+    @Test func `a backup succeeds although checkpoints pass its cut, and trimming goes on after it`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one", retaining: 5)
+        let counters = try await node.entities(Counter.self, shards: 1)
+        let load = Task { while !Task.isCancelled { _ = try? await counters["c"].send(Counter.Increment(by: 1)) } }
+        defer { load.cancel() }
+        while try shard("one/journal.db").firstIndex == LogIndex(1) { try await Task.sleep(for: .milliseconds(20)) }
+        let cluster = try await Cluster.connect(to: [node.address])
+        let (manifest, _) = try await Backups.copy(
+            cluster, into: "\(folder)/backup", within: .seconds(10),
+            released: {
+                // Several checkpoints, and ticks that would trim behind them.
+                func checkpoint() -> LogIndex? { try? shard("one/journal.db").checkpointIndex }
+                let end = (checkpoint() ?? .zero) + 100
+                while checkpoint() ?? end < end { Thread.sleep(forTimeInterval: 0.02) }
+                Thread.sleep(forTimeInterval: 0.2)
+            }, copying: { _, _ in })
+        await cluster.close()
+        // Long before the pause would expire.
+        let limit = ContinuousClock.now + .seconds(30)
+        while try shard("one/journal.db").firstIndex.rawValue <= manifest.shards[0].index {
+            try #require(ContinuousClock.now < limit)
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        load.cancel()
+        await node.stop()
+    }
+
+    @Test func `an id that was erased and used again is imported`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one", retaining: nil)
+        let counter = try await node.entities(Counter.self, shards: 1)["c"]
+        try await counter.send(Counter.Increment(by: 1))
+        let erasure = try await counter.erase()
+        try await counter.send(Counter.Increment(by: 7))
+        await node.stop()
+        try exportAndImport("one/journal.db", to: "imported")
+        #expect(try revisions("imported/journal.db") == [erasure + 1])
+    }
+
+    @Test(arguments: [(FormatVersion.second, 6), (FormatVersion.third, 7)])
+    func `a backup taken before finalize names the schema of the older release`(format: UInt32, schema: Int)
+        async throws
+    {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await start("one", retaining: nil, format: format).stop()
+        let node = try await start("one", retaining: nil)
+        try await node.entities(Counter.self, shards: 1)["c"].send(Counter.Increment(by: 1))
+        let cluster = try await Cluster.connect(to: [node.address])
+        #expect(try await Backups.take(of: cluster, to: "\(folder)/backup").schema == schema)
+        await cluster.close()
+        await node.stop()
+    }
+}
