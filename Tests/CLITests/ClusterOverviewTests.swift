@@ -47,6 +47,16 @@ import Testing
         #expect(!report.settled)
     }
 
+    @Test func `the summary says why the cluster is not settled, and that it has one copy`() throws {
+        let summary = try report(
+            """
+            [{"shard": "counter/0", "group": 1, "owner": 1, "voters": [1], "learners": [], "wanted": [1], "copies": 1, "behind": []}]
+            """
+        ).summary
+        #expect(summary.contains("settled      no: node 2 does not answer"))
+        #expect(summary.contains { $0.hasPrefix("copies       only 1") })
+    }
+
     @Test func `the problems of an older coordinator are drawn from its answer`() throws {
         let report = try report("[]")
         #expect(report.summary.contains("members      2, 1 up"))

@@ -25,7 +25,7 @@ extension EndToEnd {
                 launch.executable = baskets
                 let second = try await stage.start(launch)
                 let removal = try await stage.run(["cluster", "remove", "2", "--timeout", "3"], at: first)
-                #expect(removal.exit == .code(69), "\(removal)")
+                #expect(removal.exit == .code(75), "\(removal)")
                 #expect(removal.errors.hasPrefix("Waiting: no other node runs basket."), "\(removal)")
 
                 launch = try stage.launch("node3", seeds: [first.address])

@@ -20,46 +20,63 @@ final class ThreeEngines {
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     private var logs: [GroupID: [LogIndex: Entry]] = [:]
     private var lastToken: UInt64 = 0
+    private var dead: Set<NodeID> = []
+    private let runtime: KindRuntime
+    private let version: UInt16
 
     /// - Parameter version: of the wire protocol.
     init(_ runtime: KindRuntime, shards: Int, version: UInt32 = FormatVersion.newest) throws {
-        var settings = EngineSettings()
-        settings.checkpointInterval = .seconds(3_600)
-        for number in UInt64(1)...3 {
-            let (id, address) = (UniqueID(high: 1, low: number), try NodeAddress("node:\(number)"))
-            if number > 1 { try order(.join(file: id, name: "", address: address, startCounter: 1, process: id)) }
-            let identity = FileIdentity(
-                file: id, cluster: nil, node: nil, name: nil, starts: StartHistory(count: 1, process: id))
-            let engine = Engine(
-                recovery: Recovery(identity: identity), cluster: UniqueID(high: 2, low: 2),
-                node: NodeID(UInt32(number)), runtimes: [runtime], settings: settings, seed: number, now: now,
-                wall: wall)
-            if number == 1 { engine.found(name: "", address: address) } else { engine.adopt(name: "") }
-            for other in engines {
-                other.peerConnected(engine.node, startCounter: 1, version: UInt16(version))
-                engine.peerConnected(other.node, startCounter: 1, version: UInt16(version))
-            }
-            engines.append(engine)
+        (self.runtime, self.version) = (runtime, UInt16(version))
+        for _ in 1...3 {
+            try join()
             try pass(.seconds(3))
         }
         try order(.registerKind(name: runtime.name, shards: shards, replication: nil))
         try pass(.seconds(3))
     }
 
+    /// Starts one more node.
+    func join() throws {
+        var settings = EngineSettings()
+        settings.checkpointInterval = .seconds(3_600)
+        let number = UInt64(engines.count + 1)
+        let (id, address) = (UniqueID(high: 1, low: number), try NodeAddress("node:\(number)"))
+        if number > 1 { try order(.join(file: id, name: "", address: address, startCounter: 1, process: id)) }
+        let identity = FileIdentity(
+            file: id, cluster: nil, node: nil, name: nil, starts: StartHistory(count: 1, process: id))
+        let engine = Engine(
+            recovery: Recovery(identity: identity), cluster: UniqueID(high: 2, low: 2), node: NodeID(UInt32(number)),
+            runtimes: [runtime], settings: settings, seed: number, now: now, wall: wall)
+        if number == 1 { engine.found(name: "", address: address) } else { engine.adopt(name: "") }
+        for other in engines {
+            other.peerConnected(engine.node, startCounter: 1, version: version)
+            engine.peerConnected(other.node, startCounter: 1, version: version)
+        }
+        engines.append(engine)
+    }
+
+    /// Ends a node's process.
+    func kill(_ node: UInt32) {
+        dead.insert(NodeID(node))
+        for engine in running { engine.peerDisconnected(NodeID(node)) }
+    }
+
+    private var running: [Engine] { engines.filter { !dead.contains($0.node) } }
+
     private var wall: WallTime { WallTime(milliseconds: now.nanoseconds / 1_000_000) }
 
-    private func order(_ command: DirectoryCommand) throws {
+    func order(_ command: DirectoryCommand) throws {
         let token = ask(.cluster(.directory(try JSON.encode(command))))
         try deliver()
         if case .document? = responses[token] { return }
         Issue.record("the answer to \(command) is \(String(describing: responses[token]))")
     }
 
-    /// Adds a request to the current turn of node 1.
+    /// Adds a request to the current turn of a node.
     @discardableResult
-    func ask(_ request: Request) -> UInt64 {
+    func ask(_ request: Request, at node: NodeID = NodeID(1)) -> UInt64 {
         lastToken += 1
-        engines[0].request(request, token: lastToken)
+        engines[Int(node.rawValue) - 1].request(request, token: lastToken)
         return lastToken
     }
 
@@ -68,7 +85,7 @@ final class ThreeEngines {
         try deliver()
         while now < end {
             now = now + .milliseconds(50)
-            for engine in engines {
+            for engine in running {
                 engine.beginTurn(now: now, wall: wall)
                 engine.tick()
             }
@@ -78,7 +95,7 @@ final class ThreeEngines {
 
     /// Performs all outputs until there are none.
     func deliver() throws {
-        while try engines.count(where: flush) > 0 {}
+        while try running.count(where: flush) > 0 {}
     }
 
     private func flush(_ engine: Engine) throws -> Bool {
@@ -99,7 +116,7 @@ final class ThreeEngines {
             engine.entriesLoaded(
                 load.group, for: load.peer, [log[load.from]!], previousTerm: log[load.from.previous]?.term ?? .zero)
         }
-        for frame in outputs.frames { try deliver(frame, from: engine.node) }
+        for frame in outputs.frames where !dead.contains(frame.to) { try deliver(frame, from: engine.node) }
         return hasAnswered || outputs.batch != nil || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty
     }
 

@@ -1,5 +1,6 @@
 import Foundation
 import Holdfast
+import HoldfastDirectory
 import HoldfastEngine
 import HoldfastJournal
 import HoldfastPrimitives
@@ -45,6 +46,52 @@ struct StatusTests {
         #expect(await one.measurements()?.problems == problems)
         #expect(await one.obstacles().first == "no-majority: shards have no majority and refuse requests (node 2)")
         await one.stop()
+    }
+
+    private func settledStatus(silence: Int64?, owner: UInt32 = 1) throws -> ClusterStatus {
+        let member = Member(
+            id: NodeID(1), name: "a", address: try NodeAddress("a:1"), file: .zero, startCounter: 1, process: .zero,
+            status: .up)
+        let shard = ClusterStatus.ShardState(
+            shard: "directory", group: .directory, owner: NodeID(owner), voters: [member.id], learners: [],
+            wanted: [member.id], copies: 1, behind: [])
+        var status = ClusterStatus(
+            cluster: .zero, coordinator: member.id,
+            members: [ClusterStatus.MemberState(member, isReachable: true, owned: 0, replicas: 0)], shards: [shard])
+        status.silenceMax = silence
+        return status
+    }
+
+    @Test func `a wait for a settled cluster needs a message from each member since it began`() throws {
+        var watch = SettlingWatch(members: 1)
+        #expect(watch.judge(try settledStatus(silence: 400), askedAfter: .milliseconds(300)) == nil)
+        #expect(watch.judge(try settledStatus(silence: 80), askedAfter: .milliseconds(350)) == 1)
+        watch = SettlingWatch(members: 2)
+        #expect(watch.judge(try settledStatus(silence: 0), askedAfter: .seconds(1)) == nil)
+        #expect(watch.reason == "it has 1 member, not 2")
+    }
+
+    @Test func `an older coordinator must show the same owners for three seconds`() throws {
+        var watch = SettlingWatch(members: 1)
+        #expect(watch.judge(try settledStatus(silence: nil), askedAfter: .zero) == nil)
+        #expect(watch.judge(try settledStatus(silence: nil, owner: 2), askedAfter: .seconds(2)) == nil)
+        #expect(watch.judge(try settledStatus(silence: nil, owner: 2), askedAfter: .seconds(4)) == nil)
+        #expect(watch.judge(try settledStatus(silence: nil, owner: 2), askedAfter: .seconds(5)) == 1)
+    }
+
+    @Test func `the newer nodes say which ones are older than they are`() throws {
+        var status = try settledStatus(silence: nil)
+        status.members[0].format = FormatVersion.third
+        #expect(status.olderNodes == "node 1 and perhaps others")
+        status.problems = [Problem(.versionsDiffer, nodes: [NodeID(1), NodeID(3)], "")]
+        #expect(status.olderNodes == "nodes 1 and 3")
+        status.members[0].format = FormatVersion.newest
+        #expect(status.olderNodes == nil)
+    }
+
+    @Test func `a change that may have been made is not thrown as one that was not`() {
+        let response = Response.failed(RequestFailure(.unknown, .timedOut, "late"))
+        #expect(throws: Failure(.outcomeUnknown, "late")) { try response.body() }
     }
 
     @Test func `little space, a held log and the end of a certificate are problems`() {

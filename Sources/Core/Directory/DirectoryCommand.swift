@@ -39,6 +39,39 @@ public enum DirectoryCommand: Hashable, Codable, Sendable {
     case releaseTimers
 }
 
+/// A command with a request id. Repeating a command changes nothing, unless another one has undone it meanwhile; the id
+/// covers that case.
+///
+/// Its JSON is the command's with one more member, which older coordinators ignore.
+package struct DirectoryChange: Codable, Sendable {
+    package var command: DirectoryCommand
+    package var request: UniqueID?
+
+    private enum CodingKeys: CodingKey { case request }
+
+    /// Gives an id to the commands that can be undone.
+    package init(_ command: DirectoryCommand, request: UniqueID) {
+        self.command = command
+        switch command {
+        case .found, .join, .started, .remove, .registerKind, .reportConfigurations, .finalizeFormat: break
+        case .setStatus, .place, .setDirectoryVoters, .move, .unpin, .pauseEffects, .resumeEffects, .holdTimers,
+            .releaseTimers:
+            self.request = request
+        }
+    }
+
+    package init(from decoder: any Decoder) throws {
+        command = try DirectoryCommand(from: decoder)
+        request = try decoder.container(keyedBy: CodingKeys.self).decodeIfPresent(UniqueID.self, forKey: .request)
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        try command.encode(to: encoder)
+        var values = encoder.container(keyedBy: CodingKeys.self)
+        try values.encodeIfPresent(request, forKey: .request)
+    }
+}
+
 /// A fact about the cluster, journaled as JSON in group 0: `{"statusChanged":{"node":3,"status":"down"}}`.
 public enum DirectoryEvent: Hashable, Codable, Sendable {
     case clusterFounded(cluster: UniqueID)

@@ -3,7 +3,7 @@ public import HoldfastPrimitives
 /// Members, shards, and the placement of replicas: the state machine of group 0.
 ///
 /// Every node has a copy. `decide(_:)` runs on the directory's leader and its newest state. All commands can be
-/// repeated safely, so the directory needs no request ids.
+/// repeated safely; see also `DirectoryChange`.
 public struct DirectoryState: Hashable, Codable, Sendable {
     /// Zero until the cluster is founded.
     public internal(set) var cluster = UniqueID.zero
@@ -32,6 +32,14 @@ public struct DirectoryState: Hashable, Codable, Sendable {
     var zoneRenamedAt: Int64?
     /// What operators did, oldest first; at most `actsMax`.
     package internal(set) var acts: [OperatorAct] = []
+    /// The request ids of the newest changes, oldest first. From format 4 on.
+    package private(set) var requests: [String] = []
+
+    private static let requestsMax = 256
+
+    package mutating func remember(request: String) {
+        requests = (requests + [request]).suffix(Self.requestsMax)
+    }
 
     /// The directory before its first event.
     public init() {}
@@ -119,7 +127,7 @@ extension DirectoryState {
     private enum CodingKeys: String, CodingKey {
         case recoveries
         case cluster, members, kinds, shards, directoryVoters, nextNode, nextGroup, formatFloor, pausedEffects,
-            timersHeldBefore, copysets, zoneRenamedAt, acts
+            timersHeldBefore, copysets, zoneRenamedAt, acts, requests
     }
 
     public init(from decoder: any Decoder) throws {
@@ -138,6 +146,7 @@ extension DirectoryState {
         copysets = try values.decodeIfPresent([[NodeID]].self, forKey: .copysets) ?? []
         zoneRenamedAt = try values.decodeIfPresent(Int64.self, forKey: .zoneRenamedAt)
         acts = try values.decodeIfPresent([OperatorAct].self, forKey: .acts) ?? []
+        requests = try values.decodeIfPresent([String].self, forKey: .requests) ?? []
     }
 
     public func encode(to encoder: any Encoder) throws {
@@ -156,6 +165,7 @@ extension DirectoryState {
         if !copysets.isEmpty { try values.encode(copysets, forKey: .copysets) }
         try values.encodeIfPresent(zoneRenamedAt, forKey: .zoneRenamedAt)
         if !acts.isEmpty { try values.encode(acts, forKey: .acts) }
+        if !requests.isEmpty { try values.encode(requests, forKey: .requests) }
     }
 
     /// The events that carry out `command`; none if nothing is left to do.

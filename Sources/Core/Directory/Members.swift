@@ -99,7 +99,7 @@ extension DirectoryState {
         if let other = currentMember(named: arrival.name) {
             throw DirectoryRefusal(
                 .nameTaken,
-                "the name '\(arrival.name)' belongs to node \(other.id) at \(other.address); choose another, or remove that node first"
+                "the name '\(arrival.name)' belongs to node \(other.id) at \(other.address); choose another, or first run `holdfast cluster remove \(other.id)` if that node is lost"
             )
         }
         return arrival.name

@@ -54,6 +54,11 @@ public struct ClusterStatus: Codable, Sendable {
     package var problems: [Problem]?
     /// See `DirectoryState.zoneWarning`.
     package var zoneWarning: String?
+    /// What the coordinator still waits for or plans, although members and shards look complete.
+    package var nextChange: String?
+    /// The longest time since a member's last message, in milliseconds. Nil from an older coordinator, which also
+    /// sends no `nextChange`.
+    package var silenceMax: Int64?
 
     public struct MemberState: Codable, Sendable {
         public var node: NodeID
@@ -125,6 +130,12 @@ public struct ClusterStatus: Codable, Sendable {
             self.commit = commit
             self.behind = behind
         }
+
+        fileprivate var unsettledReason: String? {
+            guard owner != nil else { return "\(shard) has no owner" }
+            let isComplete = voters == wanted && voters.count >= copies && (learners.isEmpty || group == .directory)
+            return isComplete ? nil : "replicas of \(shard) are being created or moved"
+        }
     }
 
     public struct Lag: Codable, Hashable, Sendable {
@@ -137,12 +148,22 @@ public struct ClusterStatus: Codable, Sendable {
         }
     }
 
-    /// Whether every shard has an owner and all wanted replicas, and no change is under way.
-    public var isSettled: Bool {
-        shards.allSatisfy { shard in
-            shard.owner != nil && shard.voters == shard.wanted && shard.voters.count >= shard.copies
-                && (shard.learners.isEmpty || shard.group == .directory)
+    /// Whether every shard has an owner and all wanted replicas, and no change is under way. A member may be down;
+    /// `unsettledReason` also considers that.
+    public var isSettled: Bool { shards.allSatisfy { $0.unsettledReason == nil } }
+
+    /// Why `holdfast cluster status` does not call the cluster settled; nil if all members answer, every shard has an
+    /// owner and its replicas, and no move is planned or under way.
+    public var unsettledReason: String? {
+        let present = members.filter { $0.status != .removed }
+        let silent = present.filter { !$0.isReachable }.map(\.node)
+        guard silent.isEmpty else {
+            return "\(Problem.list(nodes: silent)) \(silent.count == 1 ? "does" : "do") not answer"
         }
+        if let member = present.first(where: { $0.status != .up }) {
+            return "node \(member.node) is \(member.status == .down ? "coming back" : member.status.rawValue)"
+        }
+        return shards.lazy.compactMap(\.unsettledReason).first ?? nextChange
     }
 
     package init(

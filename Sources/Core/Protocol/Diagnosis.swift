@@ -12,6 +12,14 @@ extension ClusterStatus {
             + status.versionProblems
     }
 
+    /// The nodes with an older Holdfast, as a text, if the coordinator is one of them.
+    package var olderNodes: String? {
+        guard members.first(where: { $0.node == coordinator })?.format ?? 0 < FormatVersion.newest else { return nil }
+        // Only the newer nodes can tell.
+        let reported = problems?.first { $0.type == .versionsDiffer && $0.subject.isEmpty }?.nodes ?? []
+        return reported.contains(coordinator) ? Problem.list(nodes: reported) : "node \(coordinator) and perhaps others"
+    }
+
     private var reachable: Set<NodeID> { Set(members.filter(\.isReachable).map(\.node)) }
 
     private var ownerProblems: [Problem] {

@@ -44,7 +44,8 @@ extension ClusterAccess {
         throw Failure(.timedOut, "waited for \(counted(count, "member")); \(counted(up, "is", "are")) up")
     }
 
-    /// Waits until every shard has an owner and all its replicas, so that the cluster survives the loss of any node.
+    /// Waits until every shard has an owner and all its replicas. A member may be down; before you stop a node, use
+    /// ``waitUntilSettled(members:timeout:)``.
     public func waitUntilSettled(timeout: Duration = .seconds(60)) async throws(Failure) {
         let clock = ContinuousClock()
         let end = clock.now + timeout
@@ -53,6 +54,22 @@ extension ClusterAccess {
             try? await clock.sleep(for: .milliseconds(50))
         }
         throw Failure(.timedOut, "the shards have not settled; `holdfast cluster shards` shows which are behind")
+    }
+
+    /// Waits until the cluster has at least `count` members, all members answer, and no move is planned or under way,
+    /// as `holdfast cluster wait --settled` does. Then any one node may be stopped.
+    /// - Returns: the number of members.
+    /// - Throws: `.timedOut`, with the last reason.
+    @discardableResult
+    public func waitUntilSettled(members count: Int, timeout: Duration = .seconds(60)) async throws(Failure) -> Int {
+        let start = ContinuousClock.now
+        var watch = SettlingWatch(members: count)
+        repeat {
+            let asked = ContinuousClock.now - start
+            if let up = watch.judge(try? await status(timeout: .seconds(2)), askedAfter: asked) { return up }
+            try? await Task.sleep(for: .milliseconds(50))
+        } while ContinuousClock.now - start < timeout
+        throw Failure(.timedOut, "the cluster has not settled: \(watch.reason); `holdfast cluster status` shows more")
     }
 
     /// Questions about all shards of a kind.
@@ -89,12 +106,13 @@ extension ClusterAccess {
         }
     }
 
-    /// Changes the directory; returns the resulting map.
+    /// Changes the directory; returns the resulting map. Its retries take effect once.
+    /// - Throws: the code `outcome-unknown` if the change may have been made; it is safe to repeat.
     public func change(_ command: DirectoryCommand, timeout: Duration = .seconds(10)) async throws(Failure)
         -> ClusterMap
     {
         let body: [UInt8]
-        do throws(JSONError) { body = try JSON.encode(command) } catch {
+        do throws(JSONError) { body = try JSON.encode(DirectoryChange(command, request: .random())) } catch {
             throw Failure(.malformed, "the change cannot be written as JSON: \(error)")
         }
         return try await document(.directory(body), timeout)
@@ -147,6 +165,43 @@ extension ClusterAccess {
     }
 }
 
+/// Decides from successive statuses when a wait for a settled cluster is over.
+package struct SettlingWatch {
+    private let count: Int
+    /// Why it is not over.
+    package private(set) var reason = ""
+    /// Since when an older coordinator has shown a settled cluster with these owners.
+    private var calm: (since: Duration, owners: [NodeID?])?
+
+    /// An older coordinator does not tell its plans. It begins them once a node has been steady for 2 s.
+    private static let calmMin = Duration.seconds(3)
+
+    package init(members: Int) { count = members }
+
+    /// - Parameter asked: the time from the start of the wait to the request for this status.
+    /// - Returns: the number of members, if the wait is over.
+    package mutating func judge(_ status: ClusterStatus?, askedAfter asked: Duration) -> Int? {
+        let before = calm.take()
+        guard let status else { return wait("no coordinator answers") }
+        if let reason = status.unsettledReason { return wait(reason) }
+        let up = status.members.count { $0.status == .up }
+        guard up >= count else { return wait("it has \(counted(up, "member")), not \(count)") }
+        if let silence = status.silenceMax {
+            // A node that froze just before the wait began still counts as reachable.
+            return .milliseconds(silence) <= asked ? up : wait("a member has not answered since the wait began")
+        }
+        let owners = status.shards.map(\.owner)
+        let since = before.flatMap { $0.owners == owners ? $0.since : nil } ?? asked
+        calm = (since, owners)
+        return asked - since >= Self.calmMin ? up : wait("its coordinator runs an older program, and may plan moves")
+    }
+
+    private mutating func wait(_ reason: String) -> Int? {
+        self.reason = reason
+        return nil
+    }
+}
+
 /// The state of an effect handler in the cluster, as HTTP and `--json` show it.
 package struct HandlerStatus: Encodable, Sendable {
     /// The effect's name, and its handler's.
@@ -183,6 +238,11 @@ extension ClusterAccess {
     }
 }
 
+extension Failure.Code {
+    /// The request may have taken effect.
+    package static let outcomeUnknown = Self("outcome-unknown")
+}
+
 extension Failure {
     package static let unexpectedAnswer = Failure(.unreadableReply, "the node answered something else")
 }
@@ -192,6 +252,8 @@ extension Response {
     package func body() throws(Failure) -> [UInt8] {
         switch self {
         case .document(let body): return body
+        case .failed(let failure) where failure.outcome == .unknown:
+            throw Failure(.outcomeUnknown, failure.failure.message)
         case .failed(let failure): throw failure.failure
         case .committed, .answered, .refused: throw .unexpectedAnswer
         }

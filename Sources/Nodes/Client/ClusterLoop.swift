@@ -23,8 +23,9 @@ final class ClusterLoop: CallCarrier {
         @exclusivity(unchecked) var frame = ByteWriter(reserving: 0)
         /// Frames have been queued since the last flush.
         var hasQueued = false
-        /// Attempts on it went unanswered, so other nodes are preferred.
-        var isSuspect = false
+        /// When an attempt on it last failed. Other nodes are preferred until it answers, or for `suspicionMax`.
+        var suspectedAt: Instant?
+        var isSuspect: Bool { suspectedAt != nil }
         var backoff: Backoff
 
         init(address: NetworkAddress, backoff: Backoff) {
@@ -60,6 +61,8 @@ final class ClusterLoop: CallCarrier {
     let calls: Calls
     /// How often the map is refreshed at least, so that the client knows new nodes before the old ones are gone.
     private static let refreshInterval = TimeAmount.seconds(2)
+    /// A suspect node gets no requests that could clear it. By this time a silent one owns no shard in any map.
+    private static let suspicionMax = Span.seconds(15)
     /// The least number of connections, so that the client survives the loss of one node.
     private static let linksMin = 3
     /// A frame of this size is sent before the turn ends. Otherwise callers that were answered together would send
@@ -122,7 +125,7 @@ final class ClusterLoop: CallCarrier {
             link.isOpen = true
             link.node = welcome.identity.node
             link.version = welcome.version
-            link.isSuspect = false
+            link.suspectedAt = nil
             link.backoff.reset()
             if map == nil { refresh() }
             flushSoon()
@@ -250,7 +253,7 @@ final class ClusterLoop: CallCarrier {
                 let correlation: UInt64 = try reader.read()
                 let response = try reader.readResponse()
                 _ = takeAttempt(correlation)
-                link.isSuspect = false
+                link.suspectedAt = nil
                 calls.answered(correlation, response)
             }
         } catch {
@@ -260,7 +263,7 @@ final class ClusterLoop: CallCarrier {
     }
 
     func attemptFailed(_ correlation: UInt64) {
-        takeAttempt(correlation)?.isSuspect = true
+        takeAttempt(correlation)?.suspectedAt = clock.now
         refreshIfStale()
     }
 
@@ -308,7 +311,9 @@ final class ClusterLoop: CallCarrier {
             addresses[member.id] = member.address.description
         }
         for owner in Set(new.owners).sorted() where owner != 0 {
-            if let address = addresses[NodeID(owner)] { dial(address) }
+            guard let link = addresses[NodeID(owner)].flatMap(link(for:)) else { continue }
+            if let since = link.suspectedAt, clock.now - since > Self.suspicionMax { link.suspectedAt = nil }
+            dial(link)
         }
         for node in addresses.keys.sorted() where links.count < Self.linksMin { dial(addresses[node]!) }
         onFirstMap.take()?()

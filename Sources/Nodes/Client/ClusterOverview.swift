@@ -10,7 +10,7 @@ public struct ClusterOverview: Encodable, Sendable {
     /// The directory's leader, which plans placement. If none answers, it is 0, `shards` is empty, and the members'
     /// counts are 0.
     public var coordinator: UInt32
-    /// Every shard has an owner and all its replicas, and nothing moves.
+    /// All members answer, every shard has an owner and all its replicas, and no move is planned or under way.
     public var settled: Bool
     /// By node number.
     public var members: [MemberLine]
@@ -22,6 +22,8 @@ public struct ClusterOverview: Encodable, Sendable {
     package var problems: [Problem]
     /// Why the cluster would not survive the loss of a zone.
     package var zoneWarning: String?
+    /// Why it is not settled.
+    package var unsettledReason: String?
 
     /// Timers that were due before the cluster was restored from a backup.
     public struct HeldTimersLine: Encodable, Sendable {
@@ -108,14 +110,15 @@ public struct ClusterOverview: Encodable, Sendable {
         self.init(
             ClusterStatus(cluster: map.cluster, coordinator: map.node, members: members, shards: [], problems: problems)
         )
-        (coordinator, settled) = (0, false)
+        (coordinator, settled, unsettledReason) = (0, false, "no coordinator answers")
     }
 
     /// From the coordinator's answer.
     public init(_ status: ClusterStatus) {
         cluster = status.cluster.description
         coordinator = status.coordinator.rawValue
-        settled = status.isSettled
+        unsettledReason = status.unsettledReason
+        settled = unsettledReason == nil
         zoneWarning = status.zoneWarning
         problems = status.problems ?? status.diagnosis
         members = status.members.map { member in

@@ -33,6 +33,9 @@ extension ClusterAccess {
 
     private func ask<D: Decodable>(_ request: OperatorLogRequest, _ timeout: Duration) async throws(Failure) -> D {
         let response = await perform(.cluster(.directory((try? JSON.encode(request)) ?? [])), timeout: timeout)
+        if case .listActs = request, case .failed(let failed) = response, failed.outcome == .unknown {
+            throw Failure(.timedOut, "no coordinator answered before the deadline")
+        }
         // A coordinator of release 0.2 does not know the request.
         if case .failed(let failed) = response, failed.failure.code == .malformed {
             let refusal = DirectoryRefusal.actsNotRecorded

@@ -84,7 +84,14 @@ public struct NodeReplacement: Hashable, Sendable {
     ) async throws {
         let clock = ContinuousClock()
         let end = clock.now + timeout
-        if old.status != .removed { _ = try await node.change(.remove(node: old.id), timeout: .seconds(30)) }
+        do throws(Failure) {
+            if old.status != .removed { _ = try await node.change(.remove(node: old.id), timeout: .seconds(30)) }
+        } catch {
+            throw OperationFailure(
+                .outcomeUnknown, "unfinished",
+                "node \(node.id) has joined, but the removal of node \(old.id) is not confirmed (\(error.message)). "
+                    + "Start the node as before, and run `holdfast cluster remove \(old.id)`.")
+        }
         while clock.now < end {
             if let status = try? await node.status(timeout: .seconds(2)) {
                 let isGone = status.members.first { $0.node == old.id }.map { $0.status == .removed } ?? true
@@ -97,7 +104,7 @@ public struct NodeReplacement: Hashable, Sendable {
             try await clock.sleep(for: .milliseconds(100))
         }
         throw OperationFailure(
-            .unavailable, "timed-out",
+            .outcomeUnknown, "unfinished",
             "node \(node.id) has replaced node \(old.id), but does not have all its replicas yet. Start it as "
                 + "before to continue; `holdfast cluster shards` shows the progress.")
     }

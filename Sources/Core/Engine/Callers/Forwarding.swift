@@ -1,4 +1,5 @@
 internal import HoldfastDirectory
+internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
@@ -8,17 +9,36 @@ struct Router {
     private(set) var kinds: [String: KindRecord] = [:]
     /// Saves hashing the kind's name, as requests in a row mostly have the same one.
     private var lastKind: KindRecord?
-    /// Members of each group: those that the directory wants and those that were last reported.
+    /// The nodes to ask for each shard, the best first: its voters, beginning with the preferred leader, then the
+    /// nodes that are to get a replica. Only the directory sets them, so no route outlives its replica.
     private(set) var replicas: [GroupID: [NodeID]] = [:]
-    /// The last known leader of each group that has no replica here.
-    fileprivate(set) var hints: [GroupID: NodeID] = [:]
+    /// The nodes that found no owner of a shard, in that order. The directory may be behind, so they are asked last.
+    private var misses: [GroupID: (nodes: [NodeID], until: Instant)] = [:]
+
+    private static let missLifetime = Span.seconds(10)
 
     mutating func follow(_ directory: DirectoryState) {
         (kinds, lastKind) = ([:], nil)
         for kind in directory.kinds { kinds[kind.name] = kind }
         for shard in directory.shards {
-            replicas[shard.group] = shard.replicas + shard.reported.voters.filter { !shard.replicas.contains($0) }
+            let (voters, preferred) = (shard.reported.voters, shard.preferredLeader)
+            let nodes =
+                voters.filter { $0 == preferred } + voters.filter { $0 != preferred }
+                + shard.replicas.filter { !voters.contains($0) }
+            if replicas.updateValue(nodes, forKey: shard.group) != nodes { misses[shard.group] = nil }
         }
+    }
+
+    func route(to group: GroupID, now: Instant, where isReachable: (NodeID) -> Bool) -> NodeID? {
+        guard let missed = misses[group], now < missed.until else { return replicas[group]?.first(where: isReachable) }
+        return replicas[group]?.first { !missed.nodes.contains($0) && isReachable($0) }
+            ?? missed.nodes.first(where: isReachable)
+    }
+
+    mutating func missed(_ group: GroupID, at node: NodeID, now: Instant) {
+        guard replicas[group]?.contains(node) == true else { return }
+        let earlier = misses[group].flatMap { now < $0.until ? $0.nodes : nil } ?? []
+        misses[group] = (earlier.filter { $0 != node } + [node], now + Self.missLifetime)
     }
 
     mutating func group(kind: String, entity: [UInt8]) -> GroupID? {
@@ -91,6 +111,7 @@ struct Forwarded {
     /// Whether it may change something.
     var isCommand: Bool {
         switch request {
+        case .cluster(.status), .cluster(.shardMap): false
         case .command, .cluster: true
         case .query, .history, .shard: request.mayChange
         }
@@ -130,6 +151,12 @@ extension Engine {
         forward(pending, to: target, of: group)
     }
 
+    /// Whether another node can answer for a replica that cannot. A new replica may wait long for its copy, and a
+    /// former one hears of no leader any more.
+    func mayBypass(_ replica: Replica, with pending: OpenRequest) -> Bool {
+        pending.hops < Self.hopsMax && target(for: replica.group) != nil
+    }
+
     func forward(_ pending: OpenRequest, to target: NodeID, of group: GroupID) {
         guard forwarded.hasRoom(for: pending.origin, at: target, settings) else {
             return reject(pending, .overloaded)
@@ -153,9 +180,9 @@ extension Engine {
                 && (!peers[peer]!.isSuspected || settings.broken.contains(.keepForwarded))
         }
         if let leader = replica(group)?.raft.leader, isReachable(leader) { return leader }
-        if replica(group) != nil { return nil }
-        if let hint = router.hints[group], isReachable(hint) { return hint }
-        return router.replicas[group]?.first(where: isReachable)
+        // A voter is among the first to know the next leader.
+        if replica(group)?.raft.configuration.voters.contains(node) == true { return nil }
+        return router.route(to: group, now: now, where: isReachable)
     }
 
     /// Forwarded requests follow their shard if the other node is silent or leads it no more. A command keeps its
@@ -172,7 +199,7 @@ extension Engine {
             tally.rerouted += 1
             var origin = item.origin
             origin.reroutes += 1
-            if case .command = again { origin.isDoubtful = !settings.broken.contains(.trustAfterReroute) }
+            if item.isCommand { origin.isDoubtful = !settings.broken.contains(.trustAfterReroute) }
             begin(OpenRequest(request: again, origin: origin, hops: item.hops, arrived: item.arrived))
         }
     }
@@ -180,7 +207,9 @@ extension Engine {
     func forwardedReply(_ id: UInt64, _ response: Response, from peer: NodeID) {
         // Checked before it is removed: only the node that has the request may answer.
         guard forwarded[id]?.to == peer, let item = forwarded.take(id) else { return }
-        if case .committed(let committed) = response { router.hints[committed.group] = peer }
+        if case .failed(let failed) = response, [.unavailable, .noMajority].contains(failed.failure.code) {
+            router.missed(item.group, at: peer, now: now)
+        }
         respond(to: item.origin, response)
     }
 

@@ -43,12 +43,17 @@ extension Engine {
     func dispatch(_ pending: OpenRequest, to group: GroupID, isLocal: Bool) {
         guard let replica = replica(group) else { return forward(pending, to: group) }
         if pending.work != nil, replica.servingTerm == nil { return reject(pending, .moving) }
-        if replica.isInstalling { return enqueue(pending, in: replica) }
+        if replica.isInstalling { return waitForOwner(pending, replica) }
         if isLocal, pending.request.needsCode ? mayServe(replica) : knowsForm(of: replica) {
             return askLocally(pending, replica)
         }
         if replica.servingTerm != nil { return submit(pending, to: replica) }
         if let leader = replica.raft.leader, leader != node { return forward(pending, to: group) }
+        waitForOwner(pending, replica)
+    }
+
+    private func waitForOwner(_ pending: OpenRequest, _ replica: Replica) {
+        if mayBypass(replica, with: pending) { return forward(pending, to: replica.group) }
         enqueue(pending, in: replica)
     }
 

@@ -239,9 +239,12 @@ extension Engine {
 
     private var areMembersSteady: Bool {
         (directoryReplica?.directory?.committed.members ?? []).allSatisfy { member in
-            member.id == node || member.status == .removed
-                || peers[member.id]?.heardSince.map { now - $0 >= settings.plan.steadyAfter } ?? false
+            member.id == node || member.status == .removed || isSteady(member.id)
         }
+    }
+
+    private func isSteady(_ peer: NodeID) -> Bool {
+        peers[peer]?.heardSince.map { now - $0 >= settings.plan.steadyAfter } ?? false
     }
 
     private var ownRequest: OpenRequest {
@@ -319,7 +322,50 @@ extension Engine {
             programs: runningKinds(directory.members.filter { $0.status != .removed }.map(\.id)),
             timersHeldBefore: directory.timersHeldBefore, format: directory.formatFloor, problems: problems)
         status.zoneWarning = directory.zoneWarning
+        guard !isForDiagnosis else { return status }
+        let heard = directory.membersUp.compactMap { peers[$0.id]?.lastHeard }.min()
+        status.silenceMax = (now - (heard ?? now)).milliseconds
+        if status.unsettledReason == nil { status.nextChange = nextChange(in: directory, own.report) }
         return status
+    }
+
+    /// What will still change in a cluster whose members all answer, and whose shards have their wanted replicas.
+    private func nextChange(in directory: DirectoryState, _ own: GroupReport) -> String? {
+        if isStopping { return "node \(node) is stopping" }
+        // The planner gives nothing to a node before it is steady.
+        for member in directory.membersUp where member.id != node {
+            guard isSteady(member.id), member.startCounter >= peers[member.id]?.startCounter ?? 0,
+                own.caughtUp.contains(member.id)
+            else { return "node \(member.id) has only just connected" }
+        }
+        if let machine = directoryReplica?.directory, machine.newestIndex != machine.applied {
+            return "the directory is being changed"
+        }
+        for shard in directory.shards {
+            guard let report = coordinator.reports[shard.group]?.report else { continue }
+            if let late = report.voters.first(where: { !report.caughtUp.contains($0) }) {
+                return "node \(late) is catching up with \(shard.name)"
+            }
+            if let owner = shard.preferredLeader, owner != report.leader, isServedAlike(shard) {
+                return "\(shard.name) is moving to node \(owner)"
+            }
+        }
+        guard !coordinator.isAtRest else { return nil }
+        let isPlanned = plan(directory, clusterReport(), settings: settings.plan).contains { step in
+            // Transfers were judged above.
+            guard case .order(let order) = step, case .transfer = order.action else { return true }
+            return order.group == .directory
+        }
+        return isPlanned ? "a move is planned" : nil
+    }
+
+    /// Whether each replica may own the shard. Otherwise, as during a rollout, it stays with a node that can serve it.
+    private func isServedAlike(_ shard: ShardRecord) -> Bool {
+        let (kind, nodes) = (shard.kind, shard.replicas)
+        let versions = Set(nodes.map { version(of: kind, on: $0) })
+        return versions.count == 1 && !versions.contains(nil)
+            && Set(nodes.compactMap { formID(of: kind, on: $0) }).count <= 1
+            && !problems.contains { $0.subject == kind && ($0.type == .kindUnserved || $0.type == .formsDiffer) }
     }
 
     func isReachable(_ peer: NodeID) -> Bool { peer == node || peers.isInReach(peer) }

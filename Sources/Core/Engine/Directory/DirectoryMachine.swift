@@ -34,8 +34,9 @@ struct DirectoryMachine {
     }
 
     /// The events are in the log.
-    mutating func proposed(_ events: [DirectoryEvent], at index: LogIndex) {
+    mutating func proposed(_ events: [DirectoryEvent], for request: String?, at index: LogIndex) {
         for event in events { newest.apply(event) }
+        if let request { newest.remember(request: request) }
         proposed = index
     }
 
@@ -54,6 +55,7 @@ struct DirectoryMachine {
             throw MalformedBytes("its events are not the directory's: \(error)")
         }
         for event in events { committed.apply(event) }
+        if case .key(let key)? = record.request { committed.remember(request: String(decoding: key, as: UTF8.self)) }
         dirtyEntries += 1
         if proposed <= applied { newest = committed }
     }
@@ -67,9 +69,10 @@ struct DirectoryMachine {
 
     func encoded() -> [UInt8] { Self.encode(committed) }
 
-    static func record(of events: [DirectoryEvent], at time: WallTime) -> EntryRecord {
+    static func record(of events: [DirectoryEvent], for request: String? = nil, at time: WallTime) -> EntryRecord {
         EntryRecord(
-            entity: [], firstRevision: 0, events: encode(events), request: nil, fingerprint: 0, reply: [],
+            entity: [], firstRevision: 0, events: encode(events), request: request.map { .key(Array($0.utf8)) },
+            fingerprint: 0, reply: [],
             recordedAt: time)
     }
 
@@ -118,14 +121,17 @@ extension Engine {
             return answer(request, pending, replica)
         }
         do {
-            decide(try JSON.decode(DirectoryCommand.self, from: body), pending, replica)
+            let change = try JSON.decode(DirectoryChange.self, from: body)
+            decide(change.command, request: change.request, pending, replica)
         } catch {
             reject(pending, .malformed("the directory command cannot be read: \(error)"))
         }
     }
 
     /// Proposes a change of the directory; the caller gets the map as it is then.
-    func decide(_ command: DirectoryCommand, _ pending: OpenRequest, _ replica: Replica) {
+    func decide(_ command: DirectoryCommand, request id: UniqueID? = nil, _ pending: OpenRequest, _ replica: Replica) {
+        let request = replica.directory!.newest.formatFloor >= FormatVersion.fourth ? id?.description : nil
+        if let request, replica.directory!.newest.requests.contains(request) { return record([], pending, replica) }
         do throws(DirectoryRefusal) {
             try checkReaders(of: command, replica.directory!.newest)
             let newest = replica.directory!.newest
@@ -133,7 +139,7 @@ extension Engine {
             if case .found = command, !events.isEmpty, settings.formats.upperBound > newest.formatFloor {
                 events.append(.formatFinalized(floor: settings.formats.upperBound))
             }
-            record(events, pending, replica)
+            record(events, for: request, pending, replica)
         } catch {
             refuse(error, pending, replica)
         }
@@ -164,16 +170,17 @@ extension Engine {
     }
 
     /// Proposes events that were decided on the newest state.
-    func record(_ events: [DirectoryEvent], _ pending: OpenRequest, _ replica: Replica) {
-        guard !events.isEmpty else {
+    /// - Parameter request: is logged even without events, so that a late copy of the request changes nothing either.
+    func record(_ events: [DirectoryEvent], for request: String? = nil, _ pending: OpenRequest, _ replica: Replica) {
+        guard !events.isEmpty || request != nil else {
             // Nothing to do, judging by a state that may not be committed yet.
             return respondOnceConfirmed(
                 .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
         }
-        let record = DirectoryMachine.record(of: events, at: wall)
+        let record = DirectoryMachine.record(of: events, for: request, at: wall)
         switch replica.raft.propose(.record, record.encoded(), into: &replica.outputs) {
         case .appended(let index, let term):
-            replica.directory!.proposed(events, at: index)
+            replica.directory!.proposed(events, for: request, at: index)
             replica.callers.wait(forEntry: index, term, pending)
             touch(replica)
         case .overloaded: reject(pending, .overloaded)
@@ -229,9 +236,13 @@ extension Engine {
         let replica = directoryReplica
         let directory = replica?.directory?.newest ?? DirectoryState()
         let owners = directory.shards.map { record -> UInt32 in
-            if let replica = self.replica(record.group) { return replica.raft.leader?.rawValue ?? 0 }
+            if let replica = self.replica(record.group),
+                replica.raft.leader != nil || replica.raft.configuration.voters.contains(node)
+            {
+                return replica.raft.leader?.rawValue ?? 0
+            }
             if let state = coordinator.reports[record.group] { return state.report.leader.rawValue }
-            return router.hints[record.group]?.rawValue ?? record.preferredLeader?.rawValue ?? 0
+            return router.route(to: record.group, now: now, where: peers.isInReach)?.rawValue ?? 0
         }
         return ClusterMap(
             cluster: cluster, node: node, directoryIndex: replica?.applied.rawValue ?? 0,

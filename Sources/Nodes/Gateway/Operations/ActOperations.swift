@@ -39,8 +39,19 @@ extension ClusterOperator {
 
     /// - Returns: the format that the cluster writes from now on.
     package func finalizeFormat() async throws -> UInt32 {
-        try await change(.finalizeFormat(floor: FormatVersion.newest), "finalize", "format \(FormatVersion.newest)")
-        return FormatVersion.newest
+        let format = FormatVersion.newest
+        do {
+            try await change(.finalizeFormat(floor: format), "finalize", "format \(format)")
+        } catch let failure as Failure {
+            let refusal = DirectoryRefusal.Code(rawValue: failure.code.rawValue)
+            guard refusal == .formatHoldout || refusal == .unknownFormat else { throw failure }
+            // An older coordinator speaks its own format with every node, and so takes all others for old.
+            guard let older = try? await cluster.health(timeout: timeout).1.get().olderNodes else { throw failure }
+            throw Failure(
+                failure.code,
+                "format \(format) cannot be finalized: an older program runs on \(older). Upgrade every node first")
+        }
+        return format
     }
 
     package func activate(_ kind: String, version: UInt32) async throws {

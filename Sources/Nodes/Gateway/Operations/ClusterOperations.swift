@@ -70,7 +70,9 @@ private let overviewSchema = JSONValue.record(
         "cluster": .text, "coordinator": .count, "settled": .flag, "members": .objects, "shards": .objects,
         "problems": .objects,
     ],
-    optional: ["zoneWarning": .text, "heldTimers": .record(["count": .count, "since": .text])])
+    optional: [
+        "unsettledReason": .text, "zoneWarning": .text, "heldTimers": .record(["count": .count, "since": .text]),
+    ])
 
 /// Answers before the shard has moved.
 private func moveShard(_ request: APIRequest) async throws -> Answer {

@@ -81,7 +81,7 @@ struct ClusterWait: AsyncParsableCommand {
     @Argument(help: "How many members.", transform: WholeNumber.option)
     var members: Int
 
-    @Flag(help: "Also wait until every shard has an owner and all its replicas.")
+    @Flag(help: "Also wait until all members answer, and no move is planned or under way.")
     var settled = false
 
     @OptionGroup var cluster: ClusterOptions
@@ -94,9 +94,8 @@ struct ClusterWait: AsyncParsableCommand {
     func run() async throws {
         let end = ContinuousClock.now + cluster.longLimit
         let up = try await cluster.withCluster(within: cluster.longLimit) { cluster in
-            let up = try await cluster.waitFor(members: members, timeout: end - .now)
-            if settled { try await cluster.waitUntilSettled(timeout: end - .now) }
-            return up
+            if settled { return try await cluster.waitUntilSettled(members: members, timeout: end - .now) }
+            return try await cluster.waitFor(members: members, timeout: end - .now)
         }
         output.show(["up": up], text: "\(counted(up, "member is", "members are")) up")
     }
@@ -136,7 +135,7 @@ struct ClusterMove: AsyncParsableCommand {
             }
             guard hasMoved else {
                 throw CommandFailure(
-                    .unavailable, "timed-out",
+                    .outcomeUnknown, "unfinished",
                     "\(shard) is still moving to node \(target.id). The move continues; `holdfast cluster shards` "
                         + "shows its progress.")
             }
@@ -186,7 +185,7 @@ struct ClusterRemove: AsyncParsableCommand {
                 let advice =
                     Self.obstacle(to: target.id, latest ?? status) ?? "`holdfast cluster members` shows its progress."
                 throw CommandFailure(
-                    .unavailable, "timed-out",
+                    .outcomeUnknown, "unfinished",
                     "node \(target.id) is still being emptied. The removal continues; \(advice)")
             }
             output.show(
@@ -335,9 +334,18 @@ extension ClusterOverview {
             "members      \(members.count { $0.status != "removed" }), \(up) up",
             "shards       \(coordinator == 0 ? "unknown" : owners)",
             "coordinator  \(coordinator == 0 ? "none answers" : "node \(coordinator)")",
-            "settled      \(settled ? "yes" : "no: replicas are being created or moved, or nodes are missing")",
+            "settled      \(unsettledReason.map { "no: \($0)" } ?? "yes")",
             "problems     \(problems.isEmpty ? "none" : "\(problems.count), see below")",
-        ] + zoneLines + (timers ?? [])
+        ] + copyLines + zoneLines + (timers ?? [])
+    }
+
+    /// Too few replicas are no problem of their own, as one node is a valid cluster.
+    private var copyLines: [String] {
+        switch shards.filter({ $0.shard != "directory" }).map(\.voters.count).min() {
+        case 1: ["copies       only 1: a lost disk loses data; it takes three nodes to survive the loss of one"]
+        case 2: ["copies       only 2: a lost node stops shards; it takes three nodes to survive the loss of one"]
+        default: []
+        }
     }
 
     /// As in `a (preferred): 1 2; b: 3`.

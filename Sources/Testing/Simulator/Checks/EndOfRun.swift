@@ -8,6 +8,23 @@ internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
+/// Which nodes have reached the owner of which shards since the cluster settled. All must.
+struct RouteCheck {
+    /// The upper bits of its tokens.
+    static let tokens: UInt64 = 0xFFFE
+
+    var asked = Instant.zero
+    private(set) var done: Set<UInt64> = []
+
+    static func token(_ host: SimulatedHost, _ shard: ShardRecord) -> UInt64 {
+        tokens << 40 | UInt64(host.number) << 32 | UInt64(shard.group.rawValue)
+    }
+
+    mutating func answered(_ token: UInt64, _ response: Response) {
+        if case .document = response { done.insert(token) }
+    }
+}
+
 /// The end of a run without faults: every caller must get an answer, the cluster must become complete, and logs must
 /// agree.
 extension Simulation {
@@ -29,6 +46,7 @@ extension Simulation {
             if now >= until { return fail("no progress after a restart of all nodes: \(obstacle)") }
         case .over: return
         }
+        if isSettled { askEveryNode() }
         after(.milliseconds(50)) { $0.checkProgress() }
     }
 
@@ -56,17 +74,35 @@ extension Simulation {
 
     private func awaitRecovery() {
         for number in callers.indices where callers[number].operation == nil { next(number, after: span(1, 20)) }
-        isSettled = false
+        (isSettled, routes) = (false, RouteCheck())
         operatorTasks.ask(.status)
         after(.milliseconds(50)) { $0.checkProgress() }
     }
 
     func settled(_ body: [UInt8]) {
         guard !isChaos, let status = try? JSON.decode(ClusterStatus.self, from: body) else { return }
-        isSettled = status.isSettled && status.members.allSatisfy { $0.status == .up || $0.status == .removed }
+        isSettled = status.unsettledReason == nil
         if !isSettled {
             lastStatus = status
             operatorTasks.ask(.status)
+        }
+    }
+
+    // MARK: Routes
+
+    private var openRoutes: [(host: SimulatedHost, shard: ShardRecord)] {
+        hosts.filter { $0.isRunning && !watch.isRemoved($0.node) }.flatMap { host in
+            watch.directory.shards.filter { !routes.done.contains(RouteCheck.token(host, $0)) }.map { (host, $0) }
+        }
+    }
+
+    private func askEveryNode() {
+        guard now - routes.asked >= .milliseconds(500) else { return }
+        routes.asked = now
+        for (host, shard) in openRoutes where host.isResponsive {
+            let question = ShardQuestion(
+                kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
+            turn(host) { $0.request(.shard(question), token: RouteCheck.token(host, shard)) }
         }
     }
 
@@ -75,7 +111,7 @@ extension Simulation {
     private var hasRecovered: Bool {
         isSettled && callers.allSatisfy { $0.operation == nil && $0.required.isEmpty } && straggler == nil
             && areReadersDone && isWrongStateCompared && recovery.named == nil && misplacement == nil
-            && operatorTasks.open.isEmpty && unfinishedWork == nil
+            && operatorTasks.open.isEmpty && unfinishedWork == nil && openRoutes.isEmpty
             && hosts.allSatisfy { !$0.isRunning || $0.writing == nil }
     }
 
@@ -118,9 +154,10 @@ extension Simulation {
                 "\($0.node) \($0.status)\(hostOfNode[$0.node]?.isRunning == true ? "" : " (no process)")"
             }
             return
-                "the cluster is not whole (\(open.joined(separator: "; ")); members \(members.joined(separator: ", "))),"
+                "the cluster is not whole (\(lastStatus?.unsettledReason ?? "no status"); \(open.joined(separator: "; ")); members \(members.joined(separator: ", "))),"
         }
         if !isWrongStateCompared { return "the replicas of group \(wrongState!.group) have not been compared," }
+        if let (host, shard) = openRoutes.first { return "node \(host.name) does not answer for \(shard.name)," }
         return straggler ?? unfinishedWork ?? misplacement ?? "nothing is wrong,"
     }
 

@@ -264,6 +264,7 @@ extension Simulation {
 
     func answered(_ token: UInt64, _ response: Response, by host: SimulatedHost) {
         if token == SimulatedRecovery.token { return surveyed(response) }
+        if token >> 40 == RouteCheck.tokens { return routes.answered(token, response) }
         if token >> 40 == OperatorTasks.tokens { return operatorAnswered(token, response) }
         if token >> 40 >= FeedReader.tokens { return readerAnswered(token, response) }
         if token >> 40 >= Poison.tokens, token >> 40 < Poison.tokens + 16 {

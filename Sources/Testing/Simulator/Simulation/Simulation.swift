@@ -63,6 +63,7 @@ public final class Simulation {
     /// The coordinator's last report about the cluster.
     var isSettled = false
     var lastStatus: ClusterStatus?
+    var routes = RouteCheck()
     var tally: Tally
     var digest: UInt64
     var turns: UInt64 = 0

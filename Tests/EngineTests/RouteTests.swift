@@ -1,0 +1,66 @@
+import HoldfastDirectory
+import HoldfastEntities
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+/// Any node answers for any entity, wherever replicas have moved.
+@Suite struct RouteTests {
+    /// Sends a command for each shard through each node, and returns those that were not committed at once.
+    private func failures(_ cluster: ThreeEngines) throws -> [String] {
+        let kind = try #require(cluster.engines[0].directory?.kinds.first)
+        let ids = Dictionary((0..<200).map { Array("c\($0)".utf8) }.map { (kind.shard(of: $0), $0) }) { $1 }
+        var asked: [(token: UInt64, route: String)] = []
+        for engine in cluster.engines {
+            for (shard, id) in ids.sorted(by: { $0.key < $1.key }) {
+                let command = EntityCommand(
+                    kind: kind.name, entity: id, name: "increment", payload: Array(#"{"by":1}"#.utf8), request: nil)
+                asked.append((cluster.ask(.command(command), at: engine.node), "shard \(shard) at \(engine.node)"))
+            }
+        }
+        try cluster.deliver()
+        return asked.compactMap { if case .committed? = cluster.responses[$0.token] { nil } else { $0.route } }
+    }
+
+    @Test func `every node answers for every shard after each step of a cluster's growth`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 10)
+        for _ in 4...9 {
+            try cluster.join()
+            try cluster.pass(.seconds(8))
+            #expect(try failures(cluster) == [], "with \(cluster.engines.count) nodes")
+        }
+    }
+
+    @Test func `a node whose new replica still waits for its copy forwards requests`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 4)
+        cluster.loses = { _, message in
+            guard case .raft(let group, _) = message else { return false }
+            return group != .directory
+        }
+        // The shards are at rest, so they lose nothing but the copies.
+        try cluster.join()
+        let fourth = cluster.engines[3]
+        while fourth.replicas.count == 1 { try cluster.pass(.milliseconds(50)) }
+        cluster.loses = { _, _ in false }
+        try #require(fourth.replicas.contains { $0.raft.leader == nil })
+        #expect(try failures(cluster) == [])
+    }
+
+    @Test func `a node that finds no owner is asked last, for a while`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        var router = cluster.engines[0].router
+        let (group, now) = (GroupID(1), cluster.now)
+        let nodes = try #require(router.replicas[group])
+        #expect(nodes.first == cluster.engines[0].raft(of: group)?.leader)
+        for node in nodes + nodes {
+            #expect(router.route(to: group, now: now) { _ in true } == node)
+            router.missed(group, at: node, now: now)
+        }
+        router.missed(group, at: nodes[0], now: now)
+        #expect(router.route(to: group, now: now + .seconds(11)) { _ in true } == nodes[0])
+    }
+}
