@@ -183,14 +183,12 @@ import Testing
         #expect(leader.receive(.matching(LogIndex(2), term: Term(1)), from: 2, at(2_000)).fault != nil)
     }
 
-    #if compiler(>=6.2)
-        @Test("Cutting the log at or below the commit index ends the process") func fatalCut() async {
-            await #expect(processExitsWith: .failure) {
-                let follower = Subject(2, of: [1, 2, 3], terms: [1, 1], term: 1, commit: 2)
-                follower.receive(.append(term: 2, after: 1, of: 1, [log([1, 2])[1]]), from: 1)
-            }
-        }
-    #endif
+    @Test("A leader that would replace a committed entry is a fault, and the entry stays") func committedEntryStays() {
+        let follower = Subject(2, of: [1, 2, 3], terms: [1, 1], term: 1, commit: 2)
+        let outputs = follower.receive(.append(term: 2, after: 1, of: 1, [log([1, 2])[1]]), from: 1)
+        #expect(outputs.fault != nil && outputs.truncateFrom == nil && outputs.entries.isEmpty)
+        #expect(follower.lastIndex == LogIndex(2))
+    }
 
     @Test("A peer's window bounds what is on its way; acknowledgements open it") func window() {
         var settings = RaftSettings()

@@ -165,6 +165,46 @@ import Testing
         }
     }
 
+    @Test("A copy of a node's folder is refused while the node keeps sending")
+    func copy() async throws {
+        try await Network.run { network in
+            let (one, two) = try await pair(network)
+            let copy = try await network.node(2, start: 2)
+            let end = ContinuousClock.now + .seconds(20)
+            while !copy.events.contains(.rejected(1, .staleStart)) {
+                one.events = []
+                try #require(ContinuousClock.now < end && two.send([1], to: 1))
+                two.flush()
+                try await one.until { !one.events.isEmpty }
+                try #require(one.events == [.frame([1], from: 2, bulk: false)])
+                copy.setPeers([one.peer])
+                try await Task.sleep(for: .milliseconds(20))
+            }
+            #expect(Set(copy.events) == [.rejected(1, .notReady), .rejected(1, .staleStart)])
+        }
+    }
+
+    @Test("A restarted node replaces its dead process, whose connection is half open and delivered late")
+    func halfOpen() {
+        var rivals = Rivals()
+        let process = UniqueID.random()
+        let handshakes: [(now: Int64, heard: Int64)] = [
+            (0, 0), (50, 40), (150, 140), (350, 300), (2_000, 300), (2_400, 300),
+        ]
+        let verdicts = handshakes.map {
+            rivals.judge(process, incumbentHeard: .zero + .milliseconds($0.heard), now: .zero + .milliseconds($0.now))
+        }
+        #expect(verdicts == Array(repeating: .undecided, count: 5) + [.successor])
+    }
+
+    @Test("A node that was paused itself takes a rival neither for a copy nor for a successor at once")
+    func pausedJudge() {
+        var rivals = Rivals()
+        let (process, resumed) = (UniqueID.random(), Instant.zero + .seconds(10))
+        #expect(rivals.judge(process, incumbentHeard: .zero, now: resumed) == .undecided)
+        #expect(rivals.judge(process, incumbentHeard: resumed + .seconds(5), now: resumed + .seconds(5)) == .undecided)
+    }
+
     @Test("What the old process of a node still sends is not delivered once its new one was reached")
     func oldWords() async throws {
         try await Network.run { network in

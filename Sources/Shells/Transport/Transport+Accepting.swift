@@ -43,6 +43,7 @@ extension Transport: ConnectionOwner {
                             + "\(streams.liveness.starts.count) has been seen; is an old copy of its folder running? Start the newest one; if it is lost, `holdfast node repair` "
                             + "sets this one aside and joins again"))
             }
+            if let rejection = rejection(ofRival: hello.identity) { return .reject(rejection) }
         }
         deliverNotices()
         return delegate.admit(hello)
@@ -83,7 +84,9 @@ extension Transport: ConnectionOwner {
         if !notices.isEmpty { deliverNotices() }
         switch connection.role {
         case .client: delegate?.received(frame, from: connection.id)
-        case .peer(let node, let isBulk): delegate?.received(frame, from: node, isBulk: isBulk)
+        case .peer(let node, let isBulk):
+            connection.heardAt = now
+            delegate?.received(frame, from: node, isBulk: isBulk)
         case .handshaking: preconditionFailure("a frame was delivered before the end of the handshake")
         }
     }

@@ -77,6 +77,7 @@ extension Transport {
         let (isAnotherProcess, wasUp) = streams.liveness.connected(starts)
         if wasUp { notify(.lost(streams.node)) }
         guard isAnotherProcess else { return }
+        streams.rivals = Rivals()
         for dialer in [streams.main, streams.bulk] {
             if let dialer, let connection = dialer.connection, connection.starts.count < starts.count {
                 dialer.redial()
@@ -102,7 +103,24 @@ extension Transport {
                 "node \(dialer.node) at \(dialer.address) is an older process than was seen before, or runs on a copy of its folder"
             )
         }
-        return delegate?.meet(welcome.identity)
+        return rejection(ofRival: welcome.identity) ?? delegate?.meet(welcome.identity)
+    }
+
+    /// Why a later start of a node is not accepted: the process of the earlier one may still be running.
+    func rejection(ofRival rival: HandshakeIdentity) -> Rejection? {
+        guard rival.lineage == identity.lineage, let node = rival.node, let streams = peers[node],
+            let current = streams.inboundMain, current.starts.count < rival.starts.count, let heard = current.heardAt
+        else { return nil }
+        switch streams.rivals.judge(rival.starts.process, incumbentHeard: heard, now: now) {
+        case .successor: return nil
+        case .undecided:
+            return Rejection(.notReady, "an earlier process of node \(node) is still connected; it may have ended")
+        case .copy:
+            return Rejection(
+                .staleStart,
+                "node \(node) is running, and this process has a copy of its folder. Nothing was changed. Read a copy "
+                    + "with `holdfast journal` or `sqlite3`; to add a node, start it on an empty folder")
+        }
     }
 
     func opened(_ dialer: Dialer) {
@@ -152,6 +170,7 @@ final class PeerStreams {
     var inboundMain: Connection?
     var inboundBulk: Connection?
     var liveness = PeerLiveness()
+    var rivals = Rivals()
 
     init(node: NodeID) { self.node = node }
 
@@ -166,6 +185,36 @@ final class PeerStreams {
         inboundMain = nil
         inboundBulk = nil
         for connection in inbound { connection?.close() }
+    }
+}
+
+/// Processes that claim to be a node's next start while its last process, the incumbent, is still connected.
+///
+/// After a restart the incumbent's connection may be half open, or deliver its last frames late. Only an incumbent that
+/// keeps sending over several of a rival's handshakes proves that the rival runs on a copy of the folder.
+struct Rivals {
+    enum Verdict { case successor, undecided, copy }
+
+    /// When each first came, the incumbent's last frame at its last handshake, and how often that had changed.
+    private var seen: [UniqueID: (since: Instant, heard: Instant, proofs: Int)] = [:]
+
+    /// Twenty of a node's pulses.
+    private static let patience = Span.seconds(2)
+    private static let proofsMin = 3
+    private static let countMax = 16
+
+    /// Called for each handshake of a rival, which repeats it after growing pauses.
+    mutating func judge(_ process: UniqueID, incumbentHeard heard: Instant, now: Instant) -> Verdict {
+        // Never at the first handshake: if this process was paused, it has not read the incumbent's frames yet.
+        guard var rival = seen[process] else {
+            if seen.count == Self.countMax { seen = [:] }
+            seen[process] = (now, heard, 0)
+            return .undecided
+        }
+        if now - heard >= Self.patience { return .successor }
+        if heard > rival.heard { (rival.heard, rival.proofs) = (heard, rival.proofs + 1) }
+        seen[process] = rival
+        return rival.proofs >= Self.proofsMin && heard - rival.since >= Self.patience ? .copy : .undecided
     }
 }
 

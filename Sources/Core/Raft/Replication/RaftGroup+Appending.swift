@@ -70,6 +70,12 @@ extension RaftGroup {
             return nil
         }
         guard known < entries.count else { return false }
+        guard previous + known + 1 > commit else {
+            outputs.fault =
+                "group \(group): the leader of term \(term) has another entry at \(previous + known + 1), and this "
+                + "log is committed up to \(commit)"
+            return nil
+        }
         guard let newConfigurations = verify(entries, from: known, after: previous, into: &outputs) else { return nil }
         if entries[known].index <= log.last.index { truncate(from: entries[known].index, into: &outputs) }
         for position in known..<entries.count { log.append(entries[position]) }

@@ -56,6 +56,8 @@ final class Connection: ChannelInboundHandler {
 
     /// The starts of the node at the other end, if it is one.
     var starts = StartHistory()
+    /// When that node's last frame arrived.
+    var heardAt: Instant?
 
     /// The wire protocol's version on this connection; 1 until the handshake is done.
     var version: UInt16 { machine.version ?? 1 }
