@@ -104,6 +104,7 @@ def exhaust(port, process, other):
         assert spent < 1, f"{spent} s of the processor in 2 s without descriptors"
         status, body = ask(keeper, "/readyz")
         assert status == 503 and "no room for more connections" in body, body
+        assert "open-files" in body, body
         assert ask(keeper, "/v1/entities/counter/a")[0] == 200
         for client in clients:
             client.close()

@@ -36,9 +36,9 @@ final class Monitor: Sendable {
             let found = machineProblems(node) + readerProblems(on: node.id)
             let problems = try? await node.onLoop { core in
                 let files = Problem(.openFiles, nodes: [node.id], "node \(node.id) has reached its limit of open files")
-                if !core.hasStopped {
-                    core.turn { $0.findProblems(adding: found + (core.transport.accepting.isShort ? [files] : [])) }
-                }
+                // HTTP's listener and the application use the same descriptors.
+                let isShort = core.transport.accepting.isShort || !AcceptGate.hasDescriptors
+                if !core.hasStopped { core.turn { $0.findProblems(adding: found + (isShort ? [files] : [])) } }
                 return core.engine.problems
             }
             guard let problems else { continue }

@@ -96,7 +96,7 @@ package final class AcceptGate: ChannelInboundHandler {
     }
 
     /// Whether there are more free descriptors than the journal, backups and other nodes' connections may need.
-    private static var hasDescriptors: Bool {
+    package static var hasDescriptors: Bool {
         var limit = rlimit()
         #if canImport(Glibc)
             guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return true }
