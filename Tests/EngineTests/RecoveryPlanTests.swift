@@ -1,5 +1,6 @@
 import HoldfastDirectory
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
@@ -130,6 +131,53 @@ import Testing
         try node.pass(.seconds(5)) { node.engine.replica(group)?.servingTerm != nil }
         node.engine.coordinator = before
         #expect(node.engine.clusterReport().groups.contains { $0.group == group } == isBroken)
+    }
+
+    @Test func `a node that a recovery has begun to give up is ended, asked again, and named as a problem`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let (one, lost) = (cluster.engines[0], Array(nodes[1...2]))
+        let freeze = RecoveryRequest.freeze(lineage: lost, epoch: 2, groups: [.directory, GroupID(1)]).request
+        cluster.kill(3)
+        cluster.ask(freeze)
+        try cluster.deliver()
+        #expect(one.lineage.isEmpty, "node 2 is still heard")
+
+        cluster.kill(2)
+        let token = cluster.ask(freeze)
+        try cluster.deliver()
+        guard case .document(let body)? = cluster.responses[token] else { throw LoneNode.Unanswered() }
+        #expect(try JSON.decode(Survey.self, from: body).peers.map(\.address) == ["node:2", "node:3"])
+        let (file, starts) = (cluster.engines[1].identity.file, cluster.engines[1].identity.starts)
+        #expect(one.refusal(of: lost[0], file: file, starts: starts) == .lost)
+        #expect(one.refusal(of: lost[0], file: file, starts: starts, lineage: [nodes[0], nodes[2]]) == .otherLineage)
+
+        for _ in 0..<5 {
+            try cluster.pass(.seconds(1))
+            one.findProblems(adding: [])
+        }
+        #expect(
+            one.problems.first?.message
+                == "a recovery has given up nodes 2 and 3 and frozen directory and counter/0, and is not finished")
+        #expect(Set(one.problems.map(\.advice)) == [ProblemType.recoveryUnfinished.advice])
+    }
+
+    @Test func `a group that another run has frozen is taken over by the next run`() throws {
+        let node = try LoneNode()
+        func plan() throws -> RecoveryPlan {
+            try RecoveryPlan([node.document(node.ask(RecoveryRequest.survey.request))], lost: [])
+        }
+        var record = try freeze(node).record
+        record.takeovers.removeLast()
+        _ = node.ask(RecoveryRequest.takeOver(record: record, source: "").request)
+        try node.pass(.seconds(5)) { node.engine.directory?.recoveries.count == 1 && node.engine.isCoordinator }
+        #expect(try !plan().isDone && node.engine.recoveryProblem != nil)
+
+        try node.pass(.seconds(5)) {
+            for (_, request) in try plan().requests(source: "") { _ = node.ask(request.request) }
+            return try plan().isDone
+        }
+        #expect(node.engine.replica(GroupID(1))?.servingTerm != nil && node.engine.recoveryProblem == nil)
+        #expect(try plan().record.takeovers.map(\.group) == [.directory, GroupID(1)])
     }
 
     @Test func `a step that does not fit is refused, and changes nothing`() throws {

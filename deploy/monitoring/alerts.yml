@@ -2,6 +2,13 @@
 groups:
   - name: holdfast
     rules:
+      - alert: HoldfastRecoveryUnfinished
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="recovery-unfinished"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'a recovery was interrupted, and the shards that it froze refuse requests'
+          runbook: 'Run `holdfast cluster recover --yes` to finish the recovery. Do not start the nodes that it has given up: they cannot return.'
       - alert: HoldfastNoMajority
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="no-majority"})'
         for: 15s
@@ -185,7 +192,7 @@ groups:
           summary: 'at this rate a disk is full within a day'
           runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 22 and count without (problem) (holdfast_problems{problem=~"no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|open-files|node-unreachable|replica-behind|disk-low|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 22)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 23 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|open-files|node-unreachable|replica-behind|disk-low|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 23)'
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -64,7 +64,14 @@ extension Engine {
     package func findProblems(adding others: [Problem]) {
         let hadProblems = !problemList.own.isEmpty
         let status = clusterStatus(isForDiagnosis: true) ?? localStatus
-        let found = status.diagnosis + diskProblems + formProblems + shardProblems + others
+        var found = status.diagnosis + diskProblems + formProblems + shardProblems + others
+        if let recovery = recoveryProblem {
+            // Their usual advice, to start the missing nodes, is wrong now.
+            for index in found.indices where [.noMajority, .noOwner, .nodeUnreachable].contains(found[index].type) {
+                found[index].advice = recovery.advice
+            }
+            found.append(recovery)
+        }
         problemList.update(found, on: node, coordinator: directoryReplica?.raft.leader, now: now, wall: time)
         guard hadProblems || !problemList.own.isEmpty else { return }
         for peer in peers.order { post(.problems(found: problemList.own), to: peer) }

@@ -51,6 +51,7 @@ package struct Problem: Codable, Hashable, Sendable {
 
 /// All types of problem, the most urgent first. The alert rules and their runbook are printed from this list.
 package enum ProblemType: String, CaseIterable, Sendable {
+    case recoveryUnfinished = "recovery-unfinished"
     case noMajority = "no-majority"
     case noOwner = "no-owner"
     case kindUnserved = "kind-unserved"
@@ -76,13 +77,14 @@ package enum ProblemType: String, CaseIterable, Sendable {
 
     /// Whether requests are refused because of it.
     package var isCritical: Bool {
-        [.noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .openFiles].contains(self)
+        [.recoveryUnfinished, .noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .openFiles]
+            .contains(self)
     }
 
     /// How long it must last to be shown, as elections, restarts and bursts cause some for a moment.
     package var patience: Span {
         switch self {
-        case .noMajority, .nodeUnreachable, .clocksApart: .seconds(3)
+        case .recoveryUnfinished, .noMajority, .nodeUnreachable, .clocksApart: .seconds(3)
         case .noOwner, .kindUnserved, .replicaBehind: .seconds(5)
         default: .zero
         }
@@ -100,6 +102,12 @@ package enum ProblemType: String, CaseIterable, Sendable {
 
     private var texts: (summary: String, advice: String) {
         switch self {
+        case .recoveryUnfinished:
+            (
+                "a recovery was interrupted, and the shards that it froze refuse requests",
+                "Run `holdfast cluster recover --yes` to finish the recovery. Do not start the nodes that it has given "
+                    + "up: they cannot return."
+            )
         case .noMajority:
             (
                 "shards have no majority and refuse requests",

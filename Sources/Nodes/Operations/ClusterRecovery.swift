@@ -48,16 +48,24 @@ package struct ClusterRecovery: Sendable {
         let end = ContinuousClock.now + timeout
         // A named node may have come back since the report.
         var trouble = try await send(answers.values.map { ($0.address, .survey) })
-        while trouble == nil, ContinuousClock.now < end {
-            let plan = try plan()
-            if plan.isDone { return plan }
-            _ = try await send(plan.requests(source: source).map { (answers[$0.node]!.address, $0.request) })
-            try await Task.sleep(for: .milliseconds(50))
-            trouble = try await send(answers.values.map { ($0.address, .survey) })
+        var hasActed = false
+        do {
+            while trouble == nil, ContinuousClock.now < end {
+                let plan = try plan()
+                if plan.isDone { return plan }
+                hasActed = true
+                _ = try await send(plan.requests(source: source).map { (answers[$0.node]!.address, $0.request) })
+                try await Task.sleep(for: .milliseconds(50))
+                trouble = try await send(answers.values.map { ($0.address, .survey) })
+            }
+            throw OperationFailure(
+                .unavailable, trouble == nil ? "timed-out" : "unavailable",
+                "the recovery is not finished (\(trouble?.message ?? "the time is over")). Run the same command again.")
+        } catch let failure as OperationFailure where hasActed {
+            throw OperationFailure(
+                .outcomeUnknown, Failure.Code.outcomeUnknown.rawValue,
+                "nodes may have been given up already, but \(failure.message)")
         }
-        throw OperationFailure(
-            .unavailable, trouble == nil ? "timed-out" : "unavailable",
-            "the recovery is not finished (\(trouble?.message ?? "the time is over")). Run the same command again.")
     }
 
     /// Sends the requests at the same time, and keeps the surveys.
@@ -81,6 +89,10 @@ package struct ClusterRecovery: Sendable {
             throw OperationFailure(.refused, "other-cluster", "--connect names nodes of different clusters.")
         }
         cluster = answer.cluster
+        if case .failed(let failed) = answer.response, failed.failure.code == Failure.Code(.statusConflict) {
+            throw OperationFailure(
+                .refused, "recovery-refused", "node \(answer.node) refuses a step: \(failed.failure.message).")
+        }
         guard case .document(let body) = answer.response else {
             let reason = if case .failed(let failed) = answer.response { failed.failure.message } else { "no answer" }
             throw OperationFailure(

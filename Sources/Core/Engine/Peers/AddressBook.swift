@@ -112,7 +112,9 @@ extension Engine {
         guard theirs != lineage || lineage.contains(peer), !settings.broken.contains(.acceptOtherLineage) else {
             return addressBook.refusal(of: peer, member, file: file, starts: starts)
         }
-        // `.lost` ends the other process, so only a committed recovery causes it, and only to a node that missed it.
+        // `.lost` ends the other process, so it is only for a node that has had no recovery of its own. A recovery that
+        // has only begun is enough: it would discard whatever that node answers meanwhile.
+        if lineage.contains(peer), Set(lineage).isSuperset(of: theirs) { return .lost }
         let committed = Set(directory?.lineage ?? [])
         let isLeftOut = committed.contains(peer) || (member?.file != file && committed.count > theirs.count)
         return isLeftOut && committed.isSuperset(of: theirs) ? .lost : .otherLineage

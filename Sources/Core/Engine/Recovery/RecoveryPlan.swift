@@ -10,7 +10,8 @@ internal import HoldfastRaft
 /// 3. Nodes that apply the record take over the shards that it gives them.
 ///
 /// The caller surveys, plans, sends `requests`, and repeats. It keeps no state, so it may stop and begin again at any
-/// moment; after step 2 the nodes finish without it.
+/// moment; after step 2 the nodes finish without it. If two callers with different plans leave a group frozen that the
+/// record omits, another recovery with the same lineage follows.
 package struct RecoveryPlan: Sendable {
     /// What will be done, or was. Until the logs are frozen, they may still grow.
     package let record: RecoveryRecord
@@ -36,14 +37,22 @@ package struct RecoveryPlan: Sendable {
         kinds = directory.kinds
         hasBegun = surveys.contains { $0.lineage == lineage }
 
-        if let decided = directory.recoveries.last, decided.lineage == lineage {
-            record = decided
-            isDone = decided.takeovers.allSatisfy { logs[$0.group]?.contains(where: \.isServing) ?? false }
-            return
-        }
         let epochs = directory.recoveries.epochs
         let groups = (0...directory.shardCount).map { GroupID(UInt32($0)) }.map { group in
             Remains(group: group, logs: logs[group] ?? [], epoch: epochs[group] ?? 0, broken: broken)
+        }
+        var epoch = Self.epoch(of: lineage, surveys)
+        if let decided = Self.merged(directory.recoveries.filter { $0.lineage == lineage }) {
+            let isServing = decided.takeovers.allSatisfy { logs[$0.group]?.contains(where: \.isServing) ?? false }
+            // Older programs ignore a second recovery of one lineage.
+            let isRepeated =
+                (groups[0].isStranded || (isServing && groups.contains(where: \.isStranded)))
+                && surveys.allSatisfy { $0.format ?? 0 >= FormatVersion.fourth }
+            guard isRepeated else {
+                (record, isDone) = (decided, isServing)
+                return
+            }
+            epoch = max(epoch, min(decided.epoch, Term.epochMax) + 1)
         }
         guard !lineage.isEmpty, !groups.allSatisfy(\.canElect) || broken.contains(.recoverWithMajority) else {
             throw .majorityAlive(groups.compactMap(\.majority), kinds)
@@ -54,8 +63,8 @@ package struct RecoveryPlan: Sendable {
             guard !remains.canElect || remains.isAheadOfDirectory else { return nil }
             return remains.takeover(by: remains.best?.node ?? nodes[Int(remains.group.rawValue) % nodes.count])
         }
-        record = RecoveryRecord(lineage: lineage, epoch: Self.epoch(of: lineage, surveys), takeovers: takeovers)
-        let (epoch, taken) = (record.epoch, takeovers.flatMap { logs[$0.group] ?? [] })
+        record = RecoveryRecord(lineage: lineage, epoch: epoch, takeovers: takeovers)
+        let taken = takeovers.flatMap { logs[$0.group] ?? [] }
         unfrozen = surveys.filter { survey in
             survey.lineage != lineage || taken.contains { $0.node == survey.node && $0.term.epoch < epoch }
         }.map(\.node)
@@ -68,6 +77,14 @@ package struct RecoveryPlan: Sendable {
         if isTakeoverDue { return [(record.takeovers[0].node, .takeOver(record: record, source: source))] }
         let groups = record.takeovers.map(\.group)
         return unfrozen.map { ($0, .freeze(lineage: record.lineage, epoch: record.epoch, groups: groups)) }
+    }
+
+    /// The records of one lineage as one. A group's first takeover is the one that may have lost entries.
+    private static func merged(_ records: [RecoveryRecord]) -> RecoveryRecord? {
+        guard var merged = records.last else { return nil }
+        let first = Dictionary(records.flatMap(\.takeovers).map { ($0.group, $0) }) { first, _ in first }
+        merged.takeovers = first.values.sorted { $0.group < $1.group }
+        return merged
     }
 
     /// The same in every attempt. It skips one epoch for each lost node, as those may have had recoveries of their own.
@@ -157,6 +174,12 @@ private struct Remains {
             log.voters == best?.voters && log.voters.contains(log.node) && log.last.term.epoch == newest
                 && log.promised ?? log.last <= log.last && log.hasMajority(among: logs)
         }
+    }
+
+    /// Whether it is frozen in an epoch in which no record gives it an owner.
+    var isStranded: Bool {
+        let newest = logs.map(\.term.epoch).max() ?? 0
+        return newest > epoch && logs.allSatisfy { $0.last.term.epoch < newest }
     }
 
     /// Whether the record of its last takeover is lost, so that the directory may have members from before it.

@@ -40,14 +40,19 @@ extension Engine {
     private func survey() throws(RequestFailure) -> Survey {
         let directory = try directoryAtEndOfLog()
         let promises = replicas.map(\.raft.promise) + groups.tombstones.values.map(\.promised)
+        // Until the record is written, the command must see whether a node that was given up runs again.
+        let abandoned = Set(lineage).subtracting(directory.lineage).sorted().compactMap { lost in
+            directory.member(lost).map { EngineOutputs.PeerAddress(node: lost, address: $0.address.description) }
+        }
         return Survey(
             node: node, file: identity.file, lineage: lineage,
-            peers: addressBook.addresses(in: directory, for: node).map {
+            peers: (addressBook.addresses(in: directory, for: node) + abandoned).map {
                 Survey.Reachability(node: $0.node, address: $0.address, isInReach: peers.isInReach($0.node))
             },
             members: directory.members, kinds: directory.kinds, recoveries: directory.recoveries,
             epoch: promises.compactMap { $0?.term.epoch }.max() ?? 0,
-            logs: replicas.map { Survey.Log($0.raft, isServing: $0.servingTerm != nil) })
+            logs: replicas.map { Survey.Log($0.raft, isServing: $0.servingTerm != nil) },
+            format: settings.formats.upperBound)
     }
 
     private func directoryAtEndOfLog() throws(RequestFailure) -> DirectoryState {
@@ -68,10 +73,15 @@ extension Engine {
         else { throw .otherRecovery }
         let directory = try directoryAtEndOfLog()
         // A late request must not freeze a group that the record leaves out.
-        guard directory.lineage != new else { return }
+        guard !directory.hasRecovery(new, epoch: epoch) else { return }
         // No record could name other numbers, so the groups would stay frozen.
         let numbers = 1...directory.members.count + Limits.lostNodesMax
         guard new.allSatisfy({ numbers.contains(Int($0.rawValue)) }) else { throw .otherRecovery }
+        if let peer = new.first(where: { !lineage.contains($0) && peers.isInReach($0) }),
+            !settings.broken.contains(.giveUpRunningNode)
+        {
+            throw RequestFailure(.invalid, Failure.Code(.statusConflict), "node \(peer) is not lost: it is heard here")
+        }
         if new != lineage { notice("a recovery gives up nodes", detail: "nodes \(new) can never return") }
         giveUp(new)
         for replica in groups.compactMap(replica) {
@@ -83,7 +93,7 @@ extension Engine {
 
     private func takeOverDirectory(_ record: RecoveryRecord, _ act: OperatorAct) throws(RequestFailure) {
         var directory = try directoryAtEndOfLog()
-        guard directory.lineage != record.lineage else { return }
+        guard !directory.hasRecovery(record.lineage, epoch: record.epoch) else { return }
         guard let replica = directoryReplica, let takeover = record.takeovers.first, takeover.group == .directory,
             takeover.node == node, takeover.kept == replica.raft.lastIndex, record.lineage == lineage,
             replica.raft.isFrozen, replica.raft.term.epoch == record.epoch, var events = directory.events(of: record)
@@ -113,7 +123,10 @@ extension Engine {
     /// - Returns: false while a recovery is being decided. Its plan counts on this node's replicas, so none may be
     ///   created or given up.
     func followRecoveries(_ directory: DirectoryState) -> Bool {
-        guard directory.lineage == lineage else { return settings.broken.contains(.followDirectoryWhileFrozen) }
+        let isRepeated = directory.recoveries.last.map { $0.epoch < directoryReplica?.raft.term.epoch ?? 0 } ?? false
+        guard directory.lineage == lineage, !isRepeated else {
+            return settings.broken.contains(.followDirectoryWhileFrozen)
+        }
         let epochs = directory.recoveries.epochs
         for record in directory.recoveries {
             for takeover in record.takeovers where epochs[takeover.group] == record.epoch {
@@ -132,12 +145,30 @@ extension Engine {
         return true
     }
 
+    /// Names the groups that a recovery has frozen here, and that no record gives an owner yet.
+    var recoveryProblem: Problem? {
+        let frozen = activeReplicas.filter { $0.raft.leader == nil && $0.raft.isFrozen }
+        guard !frozen.isEmpty, !lineage.isEmpty, let epochs = directory?.recoveries.epochs else { return nil }
+        let waiting = frozen.filter { $0.raft.term.epoch > epochs[$0.group] ?? 0 }.sorted { $0.group < $1.group }
+        guard !waiting.isEmpty else { return nil }
+        let names = Problem.list(waiting.map { $0.isShard ? $0.name : "directory" })
+        return Problem(
+            .recoveryUnfinished, nodes: lineage,
+            "a recovery has given up \(Problem.list(nodes: lineage)) and frozen \(names), and is not finished")
+    }
+
     /// Leaves out reports from before a group's takeover: their members are lost, but may have the higher index.
     func sinceRecoveries(_ reports: [GroupReport]) -> [GroupReport] {
         guard let epochs = directory?.recoveries.epochs, !settings.broken.contains(.trustOldReports) else {
             return reports
         }
         return reports.filter { $0.term.epoch >= epochs[$0.group] ?? 0 }
+    }
+}
+
+extension DirectoryState {
+    fileprivate func hasRecovery(_ lost: [NodeID], epoch: UInt64) -> Bool {
+        recoveries.last.map { $0.lineage == lost && $0.epoch >= epoch } ?? false
     }
 }
 

@@ -16,6 +16,8 @@ package struct Survey: Codable, Sendable {
     /// The newest epoch in any log that it has or had.
     var epoch: UInt64
     var logs: [Log]
+    /// The newest format that its program knows; nil before 4.
+    var format: UInt32?
 
     package struct Reachability: Codable, Sendable {
         var node: NodeID

@@ -63,6 +63,19 @@ struct ClusterRecover: AsyncParsableCommand {
         var shards: [Shard]
         /// How many shards have a majority.
         var untouched: Int
+        /// What may rest on lost entries; empty if no shard can lose any.
+        var check: [String]
+
+        private static let consequences = [
+            "Answered commands may be undone.",
+            "A message between entities may have arrived although its sender's decision is lost, or the reverse: "
+                + "a transfer may be credited and never debited. The cluster cannot detect this. Compare the entities "
+                + "of these shards with their partners; `holdfast journal export` on a lost node's folder shows the "
+                + "lost entries. Also see `holdfast outbox list --parked`.",
+            "Effects stay sent, and effects and timers may run again.",
+            "Consumers and read models that had read lost entries stop, and must be reset or rebuilt.",
+            "Erasures among the lost entries must be repeated.",
+        ]
 
         init(_ plan: RecoveryPlan) {
             (lost, recovered) = (plan.record.lineage, plan.isDone)
@@ -72,6 +85,7 @@ struct ClusterRecover: AsyncParsableCommand {
                     complete: $0.isComplete)
             }
             untouched = plan.kinds.reduce(1) { $0 + $1.shards } - shards.count
+            check = plan.record.takeovers.contains { !$0.isComplete && $0.group != .directory } ? Self.consequences : []
         }
 
         func print() {
@@ -100,6 +114,8 @@ struct ClusterRecover: AsyncParsableCommand {
                 StandardOutput.line(
                     "\(counted(untouched, "other shard has", "other shards have")) a majority and no loss.")
             }
+            if !check.isEmpty { StandardOutput.line("If entries are lost, check what rested on them:") }
+            for line in check { StandardOutput.line("- " + Program.current.naming(line)) }
             StandardOutput.flush()
         }
     }

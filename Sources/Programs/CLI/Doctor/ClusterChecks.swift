@@ -48,7 +48,7 @@ struct ClusterChecks {
                 members < 3 ? "It takes three nodes to survive the loss of one." : nil),
             .ok(
                 .shards, "every shard has an owner",
-                status.isSettled ? nil : "Replicas are being created or moved. Do not stop a node meanwhile."),
+                status.unsettledReason.map { "The cluster has not settled: \($0). Do not stop a node meanwhile." }),
         ]
         if let format = status.format {
             notes += [
@@ -84,7 +84,7 @@ extension Finding {
         let check: Check =
             switch problem.type {
             case .nodeUnreachable: .members
-            case .noMajority, .noOwner, .replicaBehind: .shards
+            case .recoveryUnfinished, .noMajority, .noOwner, .replicaBehind: .shards
             case .diskFull, .diskStalled, .diskLow, .walHeld: .disks
             case .openFiles: .openFiles
             case .certificateExpiring: .certificates
