@@ -305,6 +305,7 @@ extension Engine {
     private func dropLeadership(_ replica: Replica) {
         replica.servingTerm = nil
         reporter.forget(replica.group)
+        wipes.forget(replica.group)
         tally.leadershipsLost += 1
         notice("no longer leads the shard", group: replica.group, term: replica.raft.term, isMinor: true)
         replica.shard?.lostLeadership()

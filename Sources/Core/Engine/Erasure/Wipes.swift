@@ -32,7 +32,7 @@ struct Wipes {
     /// As of the last tick.
     var state = WipeState()
     private var checks: [Check] = []
-    /// For the groups whose owner this node is or was.
+    /// For the groups that this node owns.
     private var reports: [GroupID: [NodeID: (clean: WipeReport?, obstacle: String?)]] = [:]
 
     /// Waits until the journal has been clean once after it wrote the erasure's checkpoint, or gave up the replica.
@@ -87,6 +87,9 @@ struct Wipes {
         }
         reports[report.group, default: [:]][node] = known
     }
+
+    /// This node no longer owns the shard. When it does again, a recovery may have given the indexes to other entries.
+    mutating func forget(_ group: GroupID) { reports[group] = nil }
 
     /// Nil if the node is clean. A report from before it got its replica does not count.
     func obstacle(on node: NodeID, to index: LogIndex, in group: GroupID, isReplica: Bool) -> String? {
