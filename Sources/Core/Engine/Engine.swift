@@ -318,6 +318,7 @@ extension Engine {
         if !reads.isEmpty { abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < oldest } }
         for id in forwarded.ids(where: { $0.arrived < oldest }) {
             guard let item = forwarded.take(id) else { continue }
+            router.missed(item.group, at: item.to, now: now)
             respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : .unconfirmed))
         }
     }

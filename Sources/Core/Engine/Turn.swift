@@ -68,7 +68,12 @@ extension Engine {
     @inline(never)
     private func drainAll(_ replica: Replica) {
         let taken = exchange(&replica.outputs, with: Outputs())
-        if let fault = taken.fault { return fail("group \(replica.group) cannot trust its log: \(fault)") }
+        if let fault = taken.fault {
+            return fail(
+                "the log of \(replica.isShard ? replica.name : "the directory") contradicts the other nodes (\(fault)). "
+                    + "Was a disk rolled back to a snapshot? This folder may have entries that the others lack: "
+                    + "`holdfast journal export` reads them. Then run `holdfast node repair`")
+        }
         persist(taken, of: replica)
         let group = replica.group
         send(taken.messages, of: group)

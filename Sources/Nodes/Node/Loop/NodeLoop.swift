@@ -412,7 +412,7 @@ extension NodeLoop: TransportDelegate {
         case .lost:
             return Rejection(
                 .notMember,
-                "the cluster was recovered without node \(node). Its folder may contain entries that the cluster lost: "
+                "a recovery of the cluster has given up node \(node). Its folder may contain entries that the cluster lost: "
                     + "`holdfast journal export` reads them. Start it with an empty folder to join again")
         case .otherLineage:
             return Rejection(

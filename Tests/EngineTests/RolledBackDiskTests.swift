@@ -1,0 +1,17 @@
+import HoldfastEntities
+import HoldfastPrimitives
+import HoldfastRaft
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+@Suite struct RolledBackDiskTests {
+    @Test func `a log that contradicts its leader ends the node with the shard's name and what to do`() throws {
+        let node = try LoneNode()
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        node.engine.step(replica) { _, outputs in outputs.fault = "the reason" }
+        let message = try #require(node.engine.outputs.fault).message
+        #expect(message.contains("counter/0") && message.contains("the reason") && message.contains("node repair"))
+    }
+}
