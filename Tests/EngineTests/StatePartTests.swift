@@ -70,6 +70,7 @@ struct CheckpointTransferTests {
             case .acknowledge(_, let bytes, _): "acknowledge \(bytes)"
             case .verify(let bytes, _): "verify \(bytes)"
             case .store(let part, _): "store \(part.entities.count)"
+            case .storeRetained, .acknowledgeRetained: "entries"
             case .discardParts: "discard"
             case .reportDamage: "damaged"
             }

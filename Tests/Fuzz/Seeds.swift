@@ -134,6 +134,14 @@ extension FuzzTarget {
                 GroupID(4),
                 CheckpointPiece(index: LogIndex(6), term: Term(2), digest: 1, total: 10, offset: 2, bytes: [1, 2, 3])),
             .checkpointProgress(GroupID(4), index: LogIndex(6), bytes: 5),
+            .retainedPage(
+                GroupID(4),
+                RetainedPage(
+                    index: LogIndex(6), digest: 1, first: LogIndex(3),
+                    retained: RetainedEntries(
+                        previousTerm: Term(1), previousChecksum: 7,
+                        entries: [Entry(following: 7, term: Term(2), index: LogIndex(4), type: .empty, payload: [])]))),
+            .retainedProgress(GroupID(4), index: LogIndex(6), through: LogIndex(4)),
             .checkpointWritten(GroupID(4), index: LogIndex(6)), .control(Array(#"{"reportsWanted":{}}"#.utf8)),
         ]
     }

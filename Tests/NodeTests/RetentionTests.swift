@@ -2,11 +2,12 @@ import Foundation
 import Holdfast
 import HoldfastEngine
 import HoldfastEntities
-import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import Testing
+
+@testable import HoldfastJournal
 
 /// Nodes that keep only a part of their log, and a replica that must start from a checkpoint.
 @Suite(.serialized, .timeLimit(.minutes(2)))
@@ -86,6 +87,59 @@ struct RetentionTests {
         await again.stop()
         await other.stop()
         try? FileManager.default.removeItem(atPath: folder)
+    }
+
+    @Test func `new replicas get the entries that are kept, and those of an erased entity stay blank`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        func start(_ name: String, seeds: [String] = []) async throws -> Node {
+            var configuration = configuration(name, seeds: seeds)
+            (configuration.engine.retainedEntries, configuration.engine.catchUpBytesMax) = (100, 2_000)
+            let node = try await Node.start(configuration, kinds: [Counter.self])
+            try await node.waitUntilReady()
+            return node
+        }
+        let one = try await start("one")
+        let counters = try await one.entities(Counter.self, shards: 1)
+        for _ in 0..<150 { try await counters["old"].send(Counter.Increment(by: 1)) }
+        for name in ["kept", "secret-name"] {
+            for _ in 0..<30 { try await counters[name].send(Counter.Increment(by: 1)) }
+        }
+        _ = try await counters["secret-name"].erase()
+        func shard(_ name: String) throws -> ShardStatus? {
+            let reader = try JournalReader(directory: "\(folder)/\(name)")
+            defer { reader.close() }
+            return try reader.shards().first { $0.shard == "counter/0" }
+        }
+        while try shard("one").map({ $0.checkpointIndex < $0.lastIndex || $0.firstIndex < LogIndex(100) }) ?? true {
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        let others = [try await start("two", seeds: [one.address]), try await start("three", seeds: [one.address])]
+        try await one.waitFor(members: 3)
+        while try await one.status().shards.contains(where: { $0.voters.count < 3 }) {
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        for node in others + [one] { await node.stop() }
+        for name in ["two", "three"] {
+            let (reader, status) = (try JournalReader(directory: "\(folder)/\(name)"), try #require(try shard(name)))
+            defer { reader.close() }
+            #expect(status.lastIndex - status.firstIndex >= 99)
+            #expect(try reader.events(status.group, entity: Array("kept".utf8), after: 0, limit: 99).count == 30)
+            #expect(try reader.verify().problems == [])
+            let bytes = try #require(FileManager.default.contents(atPath: reader.path))
+            #expect(bytes.range(of: Data("secret-name".utf8)) == nil)
+        }
+    }
+
+    @Test func `a node whose directory has lost its state is refused`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await Node.start(configuration("one"), kinds: [Counter.self])
+        try await node.waitUntilReady()
+        await node.stop()
+        let connection = try Connection(path: "\(folder)/one/journal.db", access: .readWrite)
+        try connection.execute("DELETE FROM entities WHERE entity = 'directory'")
+        connection.close()
+        let error = await #expect(throws: NodeError.self) { _ = try await Node.start(configuration("one")) }
+        #expect(error?.code == .journal)
     }
 
     @Test func `a tool that fetches a checkpoint in pieces costs no other caller its answer`() async throws {

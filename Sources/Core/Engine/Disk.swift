@@ -75,9 +75,10 @@ struct AfterWrite {
     /// How far each group's outputs are in the batch. A group may come twice; the later point includes the earlier.
     var points: [(group: GroupID, point: PersistencePoint)] = []
     var checkpoints: [(group: GroupID, index: LogIndex)] = []
-    var installations: [(group: GroupID, index: LogIndex)] = []
-    /// Parts of incoming checkpoints, by the checkpoint's digest.
+    var installations: [(group: GroupID, index: LogIndex, first: LogIndex)] = []
+    /// Parts and retained entries of incoming checkpoints, by the checkpoint's digest.
     var parts: [(group: GroupID, digest: UInt64)] = []
+    var retained: [(group: GroupID, digest: UInt64)] = []
     var trims: [(group: GroupID, index: LogIndex)] = []
     var messages: [(to: NodeID, group: GroupID, message: Message)] = []
     var reads: [JournalRead] = []

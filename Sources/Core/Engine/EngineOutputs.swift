@@ -20,6 +20,8 @@ public struct EngineOutputs: Sendable {
     public var entryLoads: [EntryLoad] = []
     /// Checkpoints to be read for followers whose next entry is trimmed; report with `checkpointRead`.
     public var checkpointLoads: [CheckpointLoad] = []
+    /// Entries to be read for a follower that gets them with a checkpoint; report with `retainedLoaded`.
+    package var retainedLoads: [EntryLoad] = []
     /// Checkpoints from leaders, to be verified on another thread; report with `checkpointVerified`.
     public var checkpointArrivals: [CheckpointArrival] = []
     /// What to read from the journal for callers; report with `readEnded`.

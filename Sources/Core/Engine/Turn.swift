@@ -140,8 +140,9 @@ extension Engine {
         }
         for read in waiting.reads where reads.contains(read.token) { outputs.reads.append(read) }
         for item in waiting.checkpoints { checkpointWritten(item.group, item.index) }
-        for item in waiting.installations { installed(item.group, item.index) }
+        for item in waiting.installations { installed(item.group, item.index, first: item.first) }
         for item in waiting.parts { partStored(item.group, digest: item.digest) }
+        for item in waiting.retained { retainedStored(item.group, digest: item.digest) }
         for item in waiting.trims { replica(item.group)?.raft.trimmed(before: item.index) }
     }
 

@@ -38,6 +38,10 @@ enum PeerMessage {
     case checkpointPiece(GroupID, CheckpointPiece)
     /// How many bytes of that checkpoint have arrived without a gap.
     case checkpointProgress(GroupID, index: LogIndex, bytes: UInt64)
+    /// Entries that the sender has kept before that checkpoint; in bulk, from wire version 4 on.
+    case retainedPage(GroupID, RetainedPage)
+    /// The last of those entries that is durable on the sender.
+    case retainedProgress(GroupID, index: LogIndex, through: LogIndex)
     /// The newest checkpoint of a group that is durable on the sender. Entries are trimmed only behind one that a
     /// majority has.
     case checkpointWritten(GroupID, index: LogIndex)
@@ -71,6 +75,17 @@ struct CheckpointPiece {
     var total: UInt64
     var offset: UInt64
     var bytes: [UInt8]
+}
+
+/// Some of the entries that are sent after a checkpoint's pieces.
+struct RetainedPage {
+    /// The checkpoint's, as in `CheckpointPiece`.
+    var index: LogIndex
+    var digest: UInt64
+    /// The first entry of the first page.
+    var first: LogIndex
+    /// At least one.
+    var retained: RetainedEntries
 }
 
 /// The encoding of messages between engines; see `docs/reference/wire-protocol.md`.
@@ -117,6 +132,15 @@ extension ByteWriter {
             write(group.rawValue)
             write(index.rawValue)
             write(bytes)
+        case .retainedPage(let group, let page):
+            write(UInt8(12))
+            write(group.rawValue)
+            write(page)
+        case .retainedProgress(let group, let index, let through):
+            write(UInt8(13))
+            write(group.rawValue)
+            write(index.rawValue)
+            write(through.rawValue)
         case .checkpointWritten(let group, let index):
             write(UInt8(9))
             write(group.rawValue)
@@ -135,6 +159,17 @@ extension ByteWriter {
             write(UInt8(20))
             write(crashNotice)
         }
+    }
+
+    private mutating func write(_ page: RetainedPage) {
+        write(page.index.rawValue)
+        write(page.digest)
+        write(page.first.rawValue)
+        write(page.retained.entries[0].index.rawValue)
+        write(page.retained.previousTerm.rawValue)
+        write(page.retained.previousChecksum)
+        write(UInt32(page.retained.entries.count))
+        for entry in page.retained.entries { write(entry) }
     }
 
     private mutating func write(_ crashNotice: CrashNotice) {
@@ -229,6 +264,8 @@ extension ByteReader {
         case 8:
             return .checkpointProgress(GroupID(try read()), index: try readIndex(), bytes: try read())
         case 9: return .checkpointWritten(GroupID(try read()), index: try readIndex())
+        case 12: return .retainedPage(GroupID(try read()), try readRetainedPage())
+        case 13: return .retainedProgress(GroupID(try read()), index: try readIndex(), through: try readIndex())
         case 10:
             let count = try read(UInt16.self)
             var kinds: [String] = []
@@ -239,6 +276,18 @@ extension ByteReader {
         case 20: return .crashNotice(try readCrashNotice())
         case let other: throw MalformedBytes("peer message \(other) is not known")
         }
+    }
+
+    private mutating func readRetainedPage() throws(MalformedBytes) -> RetainedPage {
+        let (index, digest) = (try readIndex(), try read(UInt64.self))
+        let (first, from) = (try readIndex(), try readIndex())
+        var retained = RetainedEntries(previousTerm: try readTerm(), previousChecksum: try read(), entries: [])
+        let count = Int(try read(UInt32.self))
+        guard count > 0, first > .zero, first <= from, from + count <= index.next else {
+            throw MalformedBytes("\(count) entries from \(from) are not within \(first)...\(index)")
+        }
+        for offset in 0..<count { retained.entries.append(try readEntry(at: from + offset)) }
+        return RetainedPage(index: index, digest: digest, first: first, retained: retained)
     }
 
     private mutating func readCrashNotice() throws(MalformedBytes) -> CrashNotice {

@@ -289,6 +289,9 @@ extension Engine {
         case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
         case .checkpointProgress(let group, let index, let bytes):
             checkpointProgressed(group, at: peer, index: index, bytes: bytes)
+        case .retainedPage(let group, let page): received(page, of: group, from: peer)
+        case .retainedProgress(let group, let index, let through):
+            retainedProgressed(group, at: peer, index: index, through: through)
         case .checkpointWritten(let group, let index): replica(group)?.checkpoints.note(index, writtenOn: peer)
         case .crashNotice(let crashNotice): crashGuard.heard(crashNotice, from: peer, now: now)
         case .control: if let control = message.controlMessage { handle(control, from: peer) }

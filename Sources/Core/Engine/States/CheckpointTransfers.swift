@@ -3,6 +3,9 @@ public import HoldfastRaft
 public import HoldfastShards
 
 /// Decides which pieces of a checkpoint a leader sends to followers whose next entry is trimmed (hazard snapshot).
+///
+/// The entries that the leader has kept before the checkpoint follow it, a page at a time. They are read after the
+/// checkpoint, so entities that it has erased are blank in them.
 struct CheckpointSender {
     private struct Transfer {
         var point: SnapshotPoint
@@ -11,6 +14,11 @@ struct CheckpointSender {
         var sent = 0
         var acknowledged = 0
         var lastProgress: Instant
+        /// The oldest entry to send, and the next one; both after `point` if there are none.
+        var first: LogIndex
+        var next: LogIndex
+        /// A page is being read, or is not acknowledged yet.
+        var hasPage = false
     }
 
     enum Progress: Equatable {
@@ -24,8 +32,13 @@ struct CheckpointSender {
     var isSending: Bool { !transfers.isEmpty }
     var followers: [NodeID] { transfers.keys.sorted() }
 
-    mutating func begin(_ point: SnapshotPoint, _ bytes: [UInt8], digest: UInt64, to peer: NodeID, now: Instant) {
-        transfers[peer] = Transfer(point: point, bytes: bytes, digest: digest, lastProgress: now)
+    /// - Parameter first: the oldest entry to send with the checkpoint; nil for none.
+    mutating func begin(
+        _ point: SnapshotPoint, _ bytes: [UInt8], digest: UInt64, first: LogIndex? = nil, to peer: NodeID, now: Instant
+    ) {
+        let first = first ?? point.index.next
+        transfers[peer] = Transfer(
+            point: point, bytes: bytes, digest: digest, lastProgress: now, first: first, next: first)
     }
 
     /// Nil when the window is full. The follower's acknowledgements move it, so no queue grows.
@@ -58,7 +71,44 @@ struct CheckpointSender {
         transfers[peer]!.acknowledged = count
         // It may already have pieces of an earlier attempt.
         transfers[peer]!.sent = max(transfer.sent, count)
-        guard count == transfer.bytes.count else { return .windowMoved }
+        return advance(peer)
+    }
+
+    /// The entries to read for the next page; nil while pieces or a page are on their way.
+    mutating func nextLoad(for peer: NodeID, isThrottled: Bool, now: Instant) -> ClosedRange<LogIndex>? {
+        guard let transfer = transfers[peer], transfer.acknowledged == transfer.bytes.count, !transfer.hasPage,
+            transfer.next <= transfer.point.index
+        else { return nil }
+        transfers[peer]!.lastProgress = now
+        guard !isThrottled else { return nil }
+        transfers[peer]!.hasPage = true
+        return transfer.next...transfer.point.index
+    }
+
+    /// Nil if the entries were read for an earlier transfer.
+    func page(of retained: RetainedEntries, through index: LogIndex, for peer: NodeID) -> RetainedPage? {
+        guard let transfer = transfers[peer], transfer.hasPage, transfer.point.index == index,
+            retained.entries.first?.index == transfer.next
+        else { return nil }
+        return RetainedPage(index: index, digest: transfer.digest, first: transfer.first, retained: retained)
+    }
+
+    /// - Parameter through: beyond the last page if the follower has entries of an earlier attempt.
+    mutating func acknowledge(through: LogIndex, of index: LogIndex, from peer: NodeID, now: Instant) -> Progress? {
+        guard let transfer = transfers[peer], transfer.point.index == index, transfer.hasPage,
+            through >= transfer.next, through <= index
+        else { return nil }
+        transfers[peer]!.next = through.next
+        transfers[peer]!.hasPage = false
+        transfers[peer]!.lastProgress = now
+        return advance(peer)
+    }
+
+    private mutating func advance(_ peer: NodeID) -> Progress? {
+        guard let transfer = transfers[peer] else { return nil }
+        guard transfer.acknowledged == transfer.bytes.count, transfer.next > transfer.point.index else {
+            return .windowMoved
+        }
         transfers[peer] = nil
         return .complete(transfer.point)
     }
@@ -73,7 +123,7 @@ struct CheckpointSender {
 }
 
 /// Decides what a follower does with a leader's checkpoint: it collects the pieces, has them verified, and stores them
-/// in parts that stay invisible until the installation.
+/// in parts, and then the retained entries. All that stays invisible until the installation.
 struct CheckpointReceiver {
     enum Action {
         case acknowledge(LogIndex, bytes: UInt64, to: NodeID)
@@ -81,6 +131,9 @@ struct CheckpointReceiver {
         case verify([UInt8], digest: UInt64)
         /// Answered by `storeNextPart`, once the part is durable.
         case store(ShardCheckpoint, digest: UInt64)
+        /// Answered by `acknowledgeRetained`, once they are durable.
+        case storeRetained(RetainedEntries, digest: UInt64)
+        case acknowledgeRetained(LogIndex, through: LogIndex, to: NodeID)
         case discardParts
         case reportDamage(from: NodeID)
     }
@@ -102,7 +155,10 @@ struct CheckpointReceiver {
         /// Rows that are already in the journal.
         var stored = (entities: 0, keys: 0, work: 0)
 
-        var hasParts: Bool { stored != (0, 0, 0) }
+        /// The first and the last of the entries that are in the journal, or in a batch.
+        var retained: (first: LogIndex, last: Entry)?
+
+        var hasParts: Bool { stored != (0, 0, 0) || retained != nil }
 
         /// The last byte is acknowledged only once everything is stored, as the leader then makes its offer.
         var acknowledgement: Action {
@@ -120,7 +176,7 @@ struct CheckpointReceiver {
         }
         var actions: [Action] = []
         guard piece.index > commit else {
-            if let index = transfer?.index, index <= commit { actions = abandon() }
+            actions = abandon(ifWithin: commit)
             // This replica already has these entries, and the leader does not know. Acknowledge everything, so that the
             // leader makes its offer, which the group then answers with its own position.
             return actions + [.acknowledge(piece.index, bytes: piece.offset + UInt64(piece.bytes.count), to: peer)]
@@ -179,13 +235,47 @@ struct CheckpointReceiver {
         return preparation + [.store(part, digest: digest), transfer!.acknowledgement]
     }
 
-    /// Whether Raft may get an offer: the whole checkpoint is here and has the right checksum.
+    mutating func receive(_ page: RetainedPage, from peer: NodeID, commit: LogIndex) -> [Action] {
+        guard page.index > commit else {
+            // As for pieces: the offer will not replace this replica's log.
+            return abandon(ifWithin: commit) + [.acknowledgeRetained(page.index, through: page.index, to: peer)]
+        }
+        guard let current = transfer, current.stage == .stored,
+            (current.leader, current.index, current.digest) == (peer, page.index, page.digest),
+            let from = page.retained.entries.first?.index, let last = page.retained.entries.last
+        else { return [] }
+        let end = current.retained?.last
+        // A leader that begins again learns how far the earlier attempt came.
+        if let end, from <= end.index { return acknowledgeRetained(digest: page.digest) }
+        guard from == end?.index.next ?? page.first else {
+            // If the leader has trimmed the next entry since that attempt, it must start over.
+            return end.map { page.first > $0.index.next } ?? false ? abandon() : []
+        }
+        let previous = (page.retained.previousTerm, page.retained.previousChecksum)
+        guard page.retained.isChained, end.map({ ($0.term, $0.checksum) == previous }) ?? true else { return refuse() }
+        transfer!.retained = (current.retained?.first ?? from, last)
+        return (current.hasParts ? [] : [.discardParts]) + [.storeRetained(page.retained, digest: page.digest)]
+    }
+
+    func acknowledgeRetained(digest: UInt64) -> [Action] {
+        guard let transfer, transfer.digest == digest, let last = transfer.retained?.last else { return [] }
+        return [.acknowledgeRetained(transfer.index, through: last.index, to: transfer.leader)]
+    }
+
+    /// Whether Raft may get an offer: the whole checkpoint is here and has the right checksum, and so have its entries.
     mutating func check(offer point: SnapshotPoint) -> (isComplete: Bool, actions: [Action]) {
         guard transfer?.index == point.index, transfer?.term == point.term, transfer?.stage == .stored else {
             return (false, [])
         }
+        if let last = transfer?.retained?.last {
+            guard last.index == point.index else { return (false, abandon()) }
+            guard last.term == point.term, last.checksum == point.checksum else { return (false, refuse()) }
+        }
         return transfer?.state?.checksum == point.checksum ? (true, []) : (false, refuse())
     }
+
+    /// The oldest entry that has come with the checkpoint.
+    var firstRetained: LogIndex? { transfer?.retained?.first }
 
     /// - Returns: what is not stored yet; nil if that checkpoint is not here.
     mutating func beginInstallation(at index: LogIndex) -> ShardCheckpoint? {
@@ -199,6 +289,12 @@ struct CheckpointReceiver {
         guard installing == index else { return false }
         installing = nil
         return true
+    }
+
+    /// Drops a checkpoint that the log has overtaken, as no erasure would reach its parts.
+    mutating func abandon(ifWithin commit: LogIndex) -> [Action] {
+        guard let index = transfer?.index, index <= commit else { return [] }
+        return abandon()
     }
 
     private mutating func refuse() -> [Action] {
@@ -223,7 +319,9 @@ extension Engine {
         }
         notice("sends its checkpoint", group: group, node: peer)
         keepActive(replica)
-        replica.sender.begin(found.point, found.bytes, digest: found.digest, to: peer, now: now)
+        let takesEntries = peers[peer].map { $0.version >= FormatVersion.fourth } ?? false
+        let first = takesEntries ? max(replica.raft.firstAvailable, replica.retention.trimming) : nil
+        replica.sender.begin(found.point, found.bytes, digest: found.digest, first: first, to: peer, now: now)
         sendPieces(of: replica, to: peer)
     }
 
@@ -236,21 +334,49 @@ extension Engine {
             if isCopy { copyBudget.spend(piece.bytes.count) }
             post(.checkpointPiece(replica.group, piece), to: peer, isBulk: true)
         }
+        if let range = replica.sender.nextLoad(for: peer, isThrottled: isCopy && copyBudget.isSpent, now: now) {
+            outputs.retainedLoads.append(
+                EngineOutputs.EntryLoad(
+                    group: replica.group, peer: peer, from: range.lowerBound, through: range.upperBound,
+                    bytesMax: settings.catchUpBytesMax))
+        }
+    }
+
+    /// The answer to `EngineOutputs.retainedLoads`; without entries if they could not be read.
+    package func retainedLoaded(_ load: EngineOutputs.EntryLoad, _ retained: RetainedEntries) {
+        guard let replica = replica(load.group),
+            let page = replica.sender.page(of: retained, through: load.through, for: load.peer)
+        else { return }
+        if replica.isCopied(to: load.peer) { copyBudget.spend(retained.entries.reduce(0) { $0 + $1.payload.count }) }
+        post(.retainedPage(load.group, page), to: load.peer, isBulk: true)
+    }
+
+    func retainedProgressed(_ group: GroupID, at peer: NodeID, index: LogIndex, through: LogIndex) {
+        guard let replica = replica(group),
+            let progress = replica.sender.acknowledge(through: through, of: index, from: peer, now: now)
+        else { return }
+        continueTransfer(of: replica, to: peer, after: progress)
     }
 
     func checkpointProgressed(_ group: GroupID, at peer: NodeID, index: LogIndex, bytes: UInt64) {
         guard let replica = replica(group),
             let progress = replica.sender.acknowledge(bytes, of: index, from: peer, now: now)
         else { return }
+        continueTransfer(of: replica, to: peer, after: progress)
+    }
+
+    private func continueTransfer(of replica: Replica, to peer: NodeID, after progress: CheckpointSender.Progress) {
         guard case .complete(let point) = progress else { return sendPieces(of: replica, to: peer) }
         guard let offer = replica.raft.snapshotOffer(at: point) else { return replica.raft.snapshotFailed(to: peer) }
-        send(offer, of: group, to: peer, isBulk: true)
+        send(offer, of: replica.group, to: peer, isBulk: true)
         replica.raft.snapshotSent(to: peer, point: point)
     }
 
     /// Sends what waited for `CopyBudget`. After an abandoned transfer, the group asks again if it must.
     func advanceTransfers() {
-        for replica in activeReplicas where replica.sender.isSending {
+        for replica in activeReplicas {
+            perform(replica.receiver.abandon(ifWithin: replica.raft.commit), in: replica.group)
+            guard replica.sender.isSending else { continue }
             for peer in replica.sender.followers {
                 let isStale = replica.sender.isStale(peer, now: now, settings)
                 if isStale || replica.raft.role != .leader { abandonTransfer(of: replica, to: peer) }
@@ -268,6 +394,16 @@ extension Engine {
     func received(_ piece: CheckpointPiece, of group: GroupID, from peer: NodeID) {
         guard let replica = replica(group) else { return }
         perform(replica.receiver.receive(piece, from: peer, commit: replica.raft.commit), in: group)
+    }
+
+    func received(_ page: RetainedPage, of group: GroupID, from peer: NodeID) {
+        guard let replica = replica(group) else { return }
+        perform(replica.receiver.receive(page, from: peer, commit: replica.raft.commit), in: group)
+    }
+
+    func retainedStored(_ group: GroupID, digest: UInt64) {
+        guard let replica = replica(group) else { return }
+        perform(replica.receiver.acknowledgeRetained(digest: digest), in: group)
     }
 
     /// The answer to `EngineOutputs.checkpointArrivals`.
@@ -305,15 +441,21 @@ extension Engine {
             case .store(let part, let digest):
                 disk.batch.stage(group, part)
                 disk.after.parts.append((group, digest))
+            case .storeRetained(let retained, let digest):
+                disk.batch.stage(group, entries: retained)
+                disk.after.retained.append((group, digest))
+            case .acknowledgeRetained(let index, let through, let leader):
+                post(.retainedProgress(group, index: index, through: through), to: leader)
             case .discardParts: disk.batch.stage(group, nil)
             case .reportDamage(let leader): notice("received a checkpoint that is damaged", group: group, node: leader)
             }
         }
     }
 
-    /// The group's log now begins at the staged checkpoint. The state machine restarts from it, and reads nothing from
+    /// The group's log now continues after the staged checkpoint. The state machine restarts from it, and reads nothing from
     /// the journal until the journal has it.
     func install(_ point: SnapshotPoint, in replica: Replica) {
+        let first = replica.receiver.firstRetained ?? point.index.next
         guard var state = replica.receiver.beginInstallation(at: point.index) else {
             return fail("group \(replica.group) took in a checkpoint at \(point.index) that is not here")
         }
@@ -322,9 +464,10 @@ extension Engine {
             state.parsed?.restored.sessions = []
         }
         disk.batch.installSnapshot(replica.group, at: point, state)
-        disk.after.installations.append((replica.group, point.index))
+        disk.after.installations.append((replica.group, point.index, first))
         replica.checkpoints.abandon()
         replica.migration = StateMigration()
+        replica.retention = Retention()
         replica.journaledCommit = point.index
         notice("installs a checkpoint", group: replica.group)
         if replica.directory != nil {
@@ -340,8 +483,9 @@ extension Engine {
         }
     }
 
-    func installed(_ group: GroupID, _ index: LogIndex) {
+    func installed(_ group: GroupID, _ index: LogIndex, first: LogIndex) {
         guard let replica = replica(group), replica.receiver.endInstallation(at: index) else { return }
+        replica.raft.retained(from: first)
         replica.checkpoints.noteDurable(index)
         announceCheckpoint(of: replica)
         followRole(replica)

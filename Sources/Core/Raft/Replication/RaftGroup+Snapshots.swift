@@ -68,6 +68,9 @@ extension RaftGroup {
         acknowledge(into: &outputs)
     }
 
+    /// The checkpoint that was installed is durable, and came with the entries from `first` on.
+    package mutating func retained(from first: LogIndex) { firstAvailable = first }
+
     private mutating func install(_ point: SnapshotPoint, into outputs: inout Outputs) {
         // Only entries that were committed here are certain to be in the checkpoint.
         durability.countTruncation(from: commit.next)

@@ -178,6 +178,7 @@ final class NodeLoop {
         for load in outputs.loads { self.load(load) }
         for load in outputs.entryLoads { self.load(load) }
         for load in outputs.checkpointLoads { self.load(load) }
+        for load in outputs.retainedLoads { loadRetained(load) }
         for arrival in outputs.checkpointArrivals { verify(arrival) }
         for read in outputs.reads { begin(read) }
         for token in outputs.readsAbandoned { reads.end(token) }
@@ -256,6 +257,12 @@ final class NodeLoop {
                     load.group, for: load.peer, found.previousTerm == nil ? [] : found.entries,
                     previousTerm: found.previousTerm ?? .zero)
             })
+    }
+
+    private func loadRetained(_ load: EngineOutputs.EntryLoad) {
+        journal.retainedEntries(
+            load.group, from: load.from, through: load.through, bytesMax: load.bytesMax,
+            completion: inTurn { $0.retainedLoaded(load, $1) })
     }
 
     private func load(_ load: EngineOutputs.CheckpointLoad) {

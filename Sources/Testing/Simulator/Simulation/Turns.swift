@@ -175,6 +175,17 @@ extension Simulation {
         if let problem = host.disk.perform(batch.operations) {
             fail("node \(host.name) would write what its journal refuses: \(problem)")
         }
+        for case .installSnapshot(let group, _, _) in batch.operations { checkRetained(host, group) }
+    }
+
+    /// A replica that starts from a checkpoint must have as many entries as the others keep.
+    private func checkRetained(_ host: SimulatedHost, _ group: GroupID) {
+        guard let retained = scenario.settings.retainedEntries, let disk = host.disk.groups[group] else { return }
+        // Nobody has applied more than is committed.
+        let expired = max(0, Int(watch.count(group)) - retained)
+        if disk.before.index.rawValue > expired {
+            fail("node \(host.name) has got group \(group) without its retained entries up to \(disk.before.index)")
+        }
     }
 
     private func startReads(of outputs: EngineOutputs, on host: SimulatedHost) {
@@ -190,6 +201,7 @@ extension Simulation {
             }
         }
         for load in outputs.entryLoads { read { $0.entriesRead(host, load) } }
+        for load in outputs.retainedLoads { read { $0.retainedRead(host, load) } }
         for load in outputs.reads { read { $0.journalRead(host, load) } }
         for load in outputs.checkpointLoads {
             read { run in
@@ -206,6 +218,11 @@ extension Simulation {
         let read = host.disk.entries(load.group, from: load.from, through: load.through, isVerified: verifiesChecksums)
         guard let read else { return damaged(host) }
         turn(host) { $0.entriesLoaded(load.group, for: load.peer, read.entries, previousTerm: read.previousTerm) }
+    }
+
+    private func retainedRead(_ host: SimulatedHost, _ load: EngineOutputs.EntryLoad) {
+        guard let read = host.disk.retainedEntries(load, isVerified: verifiesChecksums) else { return damaged(host) }
+        turn(host) { $0.retainedLoaded(load, read) }
     }
 
     private func journalRead(_ host: SimulatedHost, _ read: JournalRead) {
