@@ -80,7 +80,7 @@ import Testing
     @Test func `a message cannot carry an own command`() {
         var context = Context(id: "inner")
         context.request = Self.ofShard
-        let decided = KindRuntime(Door.self).initial.decide(command: "rebolt", payload: [], in: context)
+        let decided = KindRuntime(Door.self).initial.decide(command: "rebolt", payload: [], in: context, bytesMax: .max)
         let failure: Failure? = if case .failed(let failure) = decided { failure } else { nil }
         #expect(failure?.code == .malformed)
     }

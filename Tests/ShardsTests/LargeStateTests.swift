@@ -51,6 +51,8 @@ import Testing
             /// Changes an element that it does not name.
             case first(add: Double)
             case text(bytes: Int)
+            case rows(count: Int)
+            case newSeat(String)
 
             func decide(_: Hall) -> Decision<Event, Done> { Decision(self) }
         }
@@ -61,6 +63,8 @@ import Testing
             case .seat(let seat, let amount): seats[seat]?.amount += amount
             case .first(let amount): rows[0].amount += amount
             case .text(let bytes): text = String(repeating: "x", count: bytes)
+            case .rows(let count): rows = (0..<count).map { _ in Price() }
+            case .newSeat(let seat): seats[seat] = Price()
             }
         }
 
@@ -141,6 +145,42 @@ import Testing
         var leader = try Leader(KindRuntime(Hall.self))
         #expect(try leader.send(command(.text(bytes: 16 << 20))).code == .unstorable)
         #expect(try leader.run(command(.text(bytes: 1)))?.revision == 1)
+    }
+
+    private func limit(_ bytes: Int) -> ShardSettings {
+        var settings = ShardSettings()
+        settings.stateBytesMax = bytes
+        return settings
+    }
+
+    @Test(arguments: [false, true])
+    func `a full state is not measured for each command that it refuses, and can shrink`(isArray: Bool) throws {
+        var leader = try Leader(KindRuntime(Hall.self), settings: limit(4_000))
+        var step = 0
+        func grow() throws -> CommandRequest { try command(isArray ? .rows(count: 501 + step) : .newSeat("n\(step)")) }
+        while try leader.run(grow()) != nil {
+            step += 1
+            try #require(step < 2_000)
+        }
+        let bytes = try #require(try leader.replica.state("h").json).utf8.count
+        #expect((3_950...4_000).contains(bytes))
+        let before = Self.encodedPrices.load(ordering: .relaxed)
+        for _ in 1...10 { #expect(try leader.send(grow()).code == .unstorable) }
+        #expect(Self.encodedPrices.load(ordering: .relaxed) - before < 100)
+        #expect(try leader.run(command(.rows(count: 20))) != nil)
+        #expect(try leader.run(command(.newSeat("fits"))) != nil)
+    }
+
+    @Test func `a replica with a lower limit has the owner's state`() throws {
+        var leader = try Leader(KindRuntime(Hall.self), settings: limit(32 << 20))
+        #expect(try leader.run(command(.text(bytes: 16 << 20)))?.revision == 1)
+        var follower = try Replica(KindRuntime(Hall.self), settings: limit(4_000))
+        try follower.follow(leader.log)
+        try follower.checkpoint()
+        try leader.replica.checkpoint()
+        let states = try [follower.image(), leader.replica.image()].map { $0.entities[Array("h".utf8)]?.state }
+        let isEqual = states[0] == states[1]
+        #expect(isEqual && states[0]?.count ?? 0 > 16 << 20)
     }
 
     @Test(arguments: 1...3 as ClosedRange<UInt64>)

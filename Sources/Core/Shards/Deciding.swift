@@ -122,7 +122,8 @@ extension ShardMachine {
         } else if trial == .fatal {
             decided = .unchanged(.fatal, [])
         } else {
-            decided = value.decide(command: command.name, payload: command.payload, in: context)
+            decided = value.decide(
+                command: command.name, payload: command.payload, in: context, bytesMax: settings.stateBytesMax)
         }
         switch decided {
         case .failed(let failure):
@@ -177,7 +178,7 @@ extension ShardMachine {
         else { return }
         _ = value.decide(
             command: command.name, payload: command.payload,
-            in: context(of: command, revision: revision, salt: .zero))
+            in: context(of: command, revision: revision, salt: .zero), bytesMax: settings.stateBytesMax)
     }
 
     /// The index through which the log must be committed before an answer from the slot's newest state may be sent.

@@ -19,6 +19,9 @@ public struct ShardSettings: Hashable, Sendable {
     public var cleanEntitiesMax = 1 << 20
     /// The approximate bytes of their ids and JSON.
     public var cleanBytesMax = 1 << 30
+    /// Commands cannot grow a state's JSON beyond this, as a node does nothing else while it loads one. Only a shard's
+    /// owner checks it, so replicas with other values still have the same states. More than 512 MiB never fit.
+    public var stateBytesMax = StateSize.max
 
     /// What a shard remembers of requests. Constants of the format, since replicas with other numbers would forget
     /// differently; only tests have others, for whole clusters.
@@ -36,6 +39,8 @@ public struct ShardSettings: Hashable, Sendable {
     }
 
     package var memory = Memory()
+    /// What a program has set through the deprecated properties.
+    private var requested = Memory()
 
     /// Rules broken by a test; empty otherwise.
     package var broken: BrokenRules = []
@@ -44,33 +49,54 @@ public struct ShardSettings: Hashable, Sendable {
 }
 
 extension ShardSettings {
-    @available(*, deprecated, message: "The same in every cluster. Setting it has no effect.")
+    /// Why a node must not start: the program relies on keys that a shard forgets, so a late retry would be applied twice.
+    package var refusal: String? {
+        let fixed = Memory()
+        guard requested.keysFor > fixed.keysFor || requested.keysMin > fixed.keysMin else { return nil }
+        return "the program raises keysRememberedFor or keysRememberedMin, but every shard remembers its newest "
+            + "\(fixed.keysMin) idempotency keys and those of \(fixed.keysFor.milliseconds / 1_000) seconds: a later "
+            + "retry would be applied twice. Remove the setting, and let the entity refuse late repetitions itself"
+    }
+
+    /// The deprecated properties that the program has set in vain.
+    package var ignored: [String] {
+        let fixed = Memory()
+        return [
+            ("sessionsMax", requested.sessionsMax != fixed.sessionsMax),
+            ("sessionBytesMax", requested.sessionBytesMax != fixed.sessionBytesMax),
+            ("keysRememberedMin", requested.keysMin != fixed.keysMin),
+            ("keysRememberedFor", requested.keysFor != fixed.keysFor),
+            ("keysPerBucket", requested.keysPerBucket != fixed.keysPerBucket),
+        ].filter { $0.1 }.map { $0.0 }
+    }
+
+    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
     public var sessionsMax: Int {
         get { Memory().sessionsMax }
-        set {}
+        set { requested.sessionsMax = newValue }
     }
 
-    @available(*, deprecated, message: "The same in every cluster. Setting it has no effect.")
+    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
     public var sessionBytesMax: Int {
         get { Memory().sessionBytesMax }
-        set {}
+        set { requested.sessionBytesMax = newValue }
     }
 
-    @available(*, deprecated, message: "The same in every cluster. Setting it has no effect.")
+    @available(*, deprecated, message: "The same in every cluster. A node refuses to start with a higher value.")
     public var keysRememberedMin: Int {
         get { Memory().keysMin }
-        set {}
+        set { requested.keysMin = newValue }
     }
 
-    @available(*, deprecated, message: "The same in every cluster. Setting it has no effect.")
+    @available(*, deprecated, message: "The same in every cluster. A node refuses to start with a higher value.")
     public var keysRememberedFor: Span {
         get { Memory().keysFor }
-        set {}
+        set { requested.keysFor = newValue }
     }
 
-    @available(*, deprecated, message: "The same in every cluster. Setting it has no effect.")
+    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
     public var keysPerBucket: Int {
         get { Memory().keysPerBucket }
-        set {}
+        set { requested.keysPerBucket = newValue }
     }
 }

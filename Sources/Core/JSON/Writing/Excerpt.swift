@@ -7,6 +7,24 @@ extension JSON {
         output.excerpt = excerpt
         return (try? output.finish(with: value)) != nil && excerpt.wholeParts.allSatisfy { $0.type.canRead($0.json) }
     }
+
+    /// About how many bytes a value has grown by, if its excerpts show that it has: a large collection has more elements,
+    /// or the rest more bytes, and neither has shrunk. New elements count as at least the size of `events`.
+    package static func growth<Value: Encodable>(of new: Value, from old: Value, by events: [UInt8]) -> Int? {
+        func measure(_ value: Value) -> (counts: [Int], bytes: Int)? {
+            guard let excerpt = (try? JSONValue.parse(events)).map(Excerpt.init) else { return nil }
+            let output = JSONOutput(reserving: 256, depthMax: depthMax)
+            output.excerpt = excerpt
+            return (try? output.finish(with: value)).map { (excerpt.counts, $0.count) }
+        }
+        guard let new = measure(new), let old = measure(old), new.counts.count == old.counts.count,
+            zip(new.counts, old.counts).allSatisfy({ $0 >= $1 })
+        else { return nil }
+        let added = new.bytes - old.bytes
+        if new.counts == old.counts { return added > 0 ? added : nil }
+        // After an append the excerpt has another last element, which may be a little shorter.
+        return added >= -events.count ? max(added, events.count) : nil
+    }
 }
 
 /// The texts and whole numbers of some events: the possible keys of the elements to keep.
@@ -19,7 +37,8 @@ final class Excerpt {
     /// The largest values in which nothing was left out. Only these are read back, as an application's decoder may trap
     /// if elements are missing.
     fileprivate private(set) var wholeParts: [(type: any Decodable.Type, json: [UInt8])] = []
-    private var shortenings = 0
+    /// The number of elements of each collection that it has shortened.
+    fileprivate private(set) var counts: [Int] = []
 
     fileprivate init(_ events: JSONValue) { add(events) }
 
@@ -27,12 +46,12 @@ final class Excerpt {
 
     /// Encodes a value, shortened if it is a large collection. Call `ended` once its JSON is complete.
     func encode<Value: Encodable>(_ value: Value, to encoder: ValueEncoder, at byte: Int) throws -> Start {
-        let start = (wholeParts.count, shortenings, byte)
+        let start = (wholeParts.count, counts.count, byte)
         // The type is tested first, as the cast of a value would unwrap an optional.
         if Value.self is any Shortenable.Type, let collection = value as? any Shortenable,
             collection.count > Self.countMax
         {
-            shortenings += 1
+            counts.append(collection.count)
             try collection.shortened(to: self).encode(to: encoder)
         } else {
             try value.encode(to: encoder)
@@ -41,7 +60,7 @@ final class Excerpt {
     }
 
     func ended(_ type: any Any.Type, from start: Start, in bytes: [UInt8]) {
-        guard shortenings == start.shortenings, let type = type as? any Decodable.Type else { return }
+        guard counts.count == start.shortenings, let type = type as? any Decodable.Type else { return }
         wholeParts.replaceSubrange(start.parts..., with: [(type, Array(bytes.dropFirst(start.byte)))])
     }
 

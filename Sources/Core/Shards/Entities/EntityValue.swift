@@ -11,14 +11,15 @@ protocol EntityValue: AnyObject, Sendable {
     /// False if both are a guess from the size of events.
     var isMeasured: Bool { get }
 
-    func decide(command name: String, payload: [UInt8], in context: Context) -> Decided
+    /// - Parameter bytesMax: as `ShardSettings.stateBytesMax`.
+    func decide(command name: String, payload: [UInt8], in context: Context, bytesMax: Int) -> Decided
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8]
     /// The state after `run`, and the number of its events.
     func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int)
     /// The state as JSON.
     func encoded() throws(Unreadable) -> [UInt8]
     /// The same state, if a command may lead to it from `previous` (hazard unstorable).
-    func checked(after previous: any EntityValue) throws(Unreadable) -> any EntityValue
+    func checked(after previous: any EntityValue, bytesMax: Int) throws(Unreadable) -> any EntityValue
     /// The same state, for another thread to encode.
     func detached() -> any EntityValue
     /// What to store if the state has no JSON: an earlier state that has, and the events since.
@@ -54,9 +55,10 @@ final class TypedValue<E: Entity>: EntityValue {
         self.bytes = bytes
     }
 
-    func decide(command name: String, payload: [UInt8], in context: Context) -> Decided {
+    func decide(command name: String, payload: [UInt8], in context: Context, bytesMax: Int) -> Decided {
         do throws(Failure) {
-            return try kind.record(try kind.decision(of: name, payload, on: entity, in: context), of: name, on: self)
+            return try kind.record(
+                try kind.decision(of: name, payload, on: entity, in: context), of: name, on: self, bytesMax: bytesMax)
         } catch {
             return .failed(error)
         }
@@ -75,8 +77,8 @@ final class TypedValue<E: Entity>: EntityValue {
 
     func encoded() throws(Unreadable) -> [UInt8] { try kind.encode(state: entity) }
 
-    func checked(after _: any EntityValue) throws(Unreadable) -> any EntityValue {
-        _ = try kind.verifiedSize(of: entity)
+    func checked(after _: any EntityValue, bytesMax _: Int) throws(Unreadable) -> any EntityValue {
+        try kind.checkReadable(kind.encode(state: entity))
         return self
     }
 
@@ -118,7 +120,8 @@ extension TypedKind {
     /// Applies events after a round trip through JSON. So the leader's state is the one that a replay gives, and an
     /// event that cannot be read back never gets into the journal.
     @inline(__always)
-    func record(_ decision: consuming UnappliedDecision, of name: String, on value: some EntityValue) throws(Failure)
+    func record(_ decision: consuming UnappliedDecision, of name: String, on value: some EntityValue, bytesMax: Int)
+        throws(Failure)
         -> Decided
     {
         switch consume decision {
@@ -134,7 +137,7 @@ extension TypedKind {
                 throw Failure(.unstorable, "an event of \(name) cannot be read back: \(error.reason)")
             }
             do throws(Unreadable) {
-                if triesStates { next = try next.checked(after: value) }
+                if triesStates { next = try next.checked(after: value, bytesMax: bytesMax) }
             } catch {
                 throw Failure(
                     .unstorable,
@@ -216,19 +219,18 @@ extension TypedKind {
     func encode(state: E) throws(Unreadable) -> [UInt8] {
         let json: [UInt8]
         do throws(JSONError) { json = try states.encode(state) } catch { throw Unreadable(reason: "\(error)") }
-        guard json.count <= StateSize.rowMax else { throw StateSize.exceeded(json.count) }
+        guard json.count <= StateSize.rowMax else { throw StateSize.exceeded(json.count, limit: StateSize.rowMax) }
         return json
     }
 
-    func verified(_ state: E) throws(Unreadable) -> TypedValue<E> {
-        TypedValue(state, of: self, bytes: try verifiedSize(of: state))
+    func verified(_ state: E, _ json: [UInt8]) throws(Unreadable) -> TypedValue<E> {
+        try checkReadable(json)
+        return TypedValue(state, of: self, bytes: json.count)
     }
 
-    /// Writes and reads the whole state. That fails for an infinite sum, for example, or if it is nested too deeply.
-    func verifiedSize(of state: E) throws(Unreadable) -> Int {
-        let json = try encode(state: state)
+    /// Reads a whole state. That fails if it is nested too deeply, for example.
+    func checkReadable(_ json: [UInt8]) throws(Unreadable) {
         do throws(JSONError) { _ = try states.decode(json) } catch { throw Unreadable(reason: "\(error)") }
-        return json.count
     }
 }
 

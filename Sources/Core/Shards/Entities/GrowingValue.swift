@@ -5,13 +5,17 @@ import HoldfastJSON
 enum StateSize {
     /// Up to here every command checks the whole state.
     static let small = 1 << 10
-    /// Commands cannot grow a state beyond this, as a node does nothing else while it loads one.
+    /// The default of `ShardSettings.stateBytesMax`.
     static let max = 16 << 20
     /// Safely below the gigabyte at which SQLite refuses a row.
     static let rowMax = 512 << 20
 
-    static func exceeded(_ bytes: Int) -> Unreadable {
-        Unreadable(reason: "it takes \(bytes) bytes as JSON, and at most \(max) fit; split it into several entities")
+    static func exceeded(_ bytes: Int, limit: Int) -> Unreadable {
+        let remedy = limit < rowMax ? ", or raise `state-bytes-max`" : ""
+        return Unreadable(
+            reason:
+                "it takes about \(bytes) bytes as JSON, and at most \(limit) fit; split it into several entities\(remedy)"
+        )
     }
 }
 
@@ -23,6 +27,8 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     private var history: History<E>
     /// How many of the history's runs lead to this state.
     private var count: Int
+    /// The size of its JSON, once a command was refused at the limit.
+    private var bytesAtLimit: Int?
 
     private init(_ history: History<E>) { (self.history, count) = (history, history.runs.count) }
     convenience init(_ start: TypedValue<E>) { self.init(History(start)) }
@@ -38,12 +44,12 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     /// Drops later events, such as those of a decision that was not logged.
     private func branch() { if count < history.runs.count { history = history.prefix(count) } }
 
-    func decide(command name: String, payload: [UInt8], in context: Context) -> Decided {
+    func decide(command name: String, payload: [UInt8], in context: Context, bytesMax: Int) -> Decided {
         branch()
         do throws(Failure) {
             // A statement of its own, so that no reference to the state is left when the events are applied.
             let decision = try kind.decision(of: name, payload, on: entity, in: context)
-            return try kind.record(decision, of: name, on: self)
+            return try kind.record(decision, of: name, on: self, bytesMax: bytesMax)
         } catch {
             return .failed(error)
         }
@@ -57,7 +63,9 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
         branch()
         if history.eventBytes > history.eventBytesMax {
             history.eventBytesMax = 2 * history.eventBytes
-            if let start = try? kind.verified(entity) { (history, count) = (History(start), 0) }
+            if let start = try? kind.verified(entity, kind.encode(state: entity)) {
+                (history, count) = (History(start), 0)
+            }
         }
         let events = try history.append(run)
         return (GrowingValue(history), events)
@@ -67,19 +75,32 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
 
     /// Checks only an excerpt of a large state; `substitute` covers what that misses. If the excerpt fails, the whole
     /// state is checked, as a type may read its parts differently than it writes them.
-    func checked(after previous: any EntityValue) throws(Unreadable) -> any EntityValue {
-        let maySkip = history.start.bytes > StateSize.small && bytes <= StateSize.max
-        if maySkip, JSON.isExcerptStorable(of: entity, changedBy: history.runs[count - 1].events) { return self }
-        let whole: TypedValue<E>
-        do { whole = try kind.verified(entity) } catch {
+    func checked(after previous: any EntityValue, bytesMax: Int) throws(Unreadable) -> any EntityValue {
+        let (events, isLarge) = (history.runs[count - 1].events, history.start.bytes > StateSize.small)
+        let grown = count == 1 ? nil : previous as? GrowingValue
+        let maySkip = isLarge && bytes <= bytesMax && grown?.bytesAtLimit == nil
+        if maySkip, JSON.isExcerptStorable(of: entity, changedBy: events) { return self }
+        func growth() -> Int? {
+            isLarge ? JSON.growth(of: entity, from: history.state(after: count - 1), by: events) : nil
+        }
+        // Measuring a full state takes long, and callers may repeat a refused command often.
+        var before = count == 1 && isLarge ? history.start.bytes : grown?.bytesAtLimit
+        if let before, let growth = growth(), before + growth > bytesMax {
+            throw StateSize.exceeded(before + growth, limit: bytesMax)
+        }
+        let json: [UInt8]
+        do {
+            json = try kind.encode(state: entity)
+            if json.count <= bytesMax { return try kind.verified(entity, json) }
+        } catch {
             // A flaw that was missed earlier must not block the entity.
             guard maySkip, (try? kind.states.decode(previous.encoded())) == nil else { throw error }
             return self
         }
-        if whole.bytes > StateSize.max, whole.bytes > (try? previous.encoded().count) ?? 0 {
-            throw StateSize.exceeded(whole.bytes)
-        }
-        return whole
+        if before == nil { before = growth().map { json.count - $0 } ?? (try? previous.encoded().count) ?? 0 }
+        guard json.count > before! else { return try kind.verified(entity, json) }
+        grown?.bytesAtLimit = before
+        throw StateSize.exceeded(json.count, limit: bytesMax)
     }
 
     func detached() -> any EntityValue {

@@ -6,6 +6,7 @@ import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
+import HoldfastShards
 import Logging
 
 /// One setting of a node. Its option, its variable, the checks, `--help` and the reference page are derived from it.
@@ -131,6 +132,10 @@ extension Setting {
             defaultText: "1/8 of the memory, up to 1 GiB",
             "The memory for entities; the node reads those that do not fit from disk when it needs them."
         ) { $0.node.engine.entityMemoryBytes = $1 },
+        Setting(
+            "state-bytes-max", \.stateBytesMax, .number(1 << 10...1 << 29), "bytes",
+            sets: \.node.engine.shard.stateBytesMax,
+            "Commands that grow a state's JSON beyond this fail; the value of the shard's owner counts."),
         Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
             defaultText: Logger.Level.info.rawValue, "The lowest level that is logged."),
