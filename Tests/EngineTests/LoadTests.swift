@@ -69,7 +69,8 @@ import Testing
         #expect(isActive() && replica.isBusyWithStates)
     }
 
-    @Test func `a rebuilt state is stored and can be rebuilt again, with no entry in between`() throws {
+    @Test func `a rebuilt state is stored before the answer and can be rebuilt again, with no entry in between`() throws
+    {
         let node = try LoneNode()
         let replica = try #require(node.engine.replica(GroupID(1)))
         _ = node.ask(increment("a", key: "k"))
@@ -80,9 +81,40 @@ import Testing
             let token = node.ask(.cluster(.replica(inquiry)))
             try node.pass(.seconds(1)) { node.responses[token] != nil }
             #expect(try node.document(token) == RebuildReport(remade: 1, kept: []))
+            #expect(!replica.hasUnsavedChanges && replica.checkpoints.stage == .idle)
         }
-        #expect(replica.hasUnsavedChanges)
-        try node.pass(Checkpoints.Default.interval + .seconds(1)) { !replica.hasUnsavedChanges }
+    }
+
+    /// A node begins one checkpoint with each tick, and all these shards want one with each tick.
+    @Test func `every busy shard gets its checkpoints, and one with a rebuild does not wait for the others`() throws {
+        var settings = EngineSettings()
+        settings.checkpointEntries = 1
+        let node = try LoneNode(settings: settings, shards: 30)
+        let shards = node.engine.replicas.filter(\.isShard)
+        try node.pass(.seconds(5)) { shards.allSatisfy { $0.servingTerm != nil } }
+        var entities: [GroupID: [UInt8]] = [:]
+        for id in (0..<1_000).map({ Array("\($0)".utf8) }) {
+            if let group = node.engine.router.group(kind: Counter.kind, entity: id) { entities[group] = id }
+        }
+        func tick() {
+            for replica in shards {
+                let command = EntityCommand(
+                    kind: Counter.kind, entity: entities[replica.group]!, name: "increment",
+                    payload: Array(#"{"by":1}"#.utf8), request: nil)
+                _ = node.ask(.command(command))
+            }
+            node.turn(after: .milliseconds(50)) { $0.tick() }
+        }
+        for _ in 1...2 {
+            let before = shards.map(\.applied)
+            for _ in 0...shards.count { tick() }
+            #expect(zip(shards, before).allSatisfy { $0.checkpoints.written > $1 })
+        }
+        let last = try #require(shards.max { $0.checkpoints.written < $1.checkpoints.written })
+        let inquiry = ReplicaInquiry(node: NodeID(1), group: last.group, question: .remake([entities[last.group]!]))
+        let token = node.ask(.cluster(.replica(inquiry)))
+        try node.pass(.milliseconds(250)) { node.responses[token] != nil }
+        _ = try node.document(token) as RebuildReport
     }
 
     @Test func `large shards share the memory that small ones leave`() {

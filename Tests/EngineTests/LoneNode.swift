@@ -30,7 +30,8 @@ final class LoneNode {
     private var nextToken: UInt64 = 1
 
     init(
-        settings: EngineSettings = EngineSettings(), runtime: KindRuntime = KindRuntime(Counter.self), seed: UInt64 = 1
+        settings: EngineSettings = EngineSettings(), runtime: KindRuntime = KindRuntime(Counter.self), seed: UInt64 = 1,
+        shards: Int = 1
     ) throws {
         engine = Engine(
             recovery: Recovery(
@@ -42,7 +43,7 @@ final class LoneNode {
         let address = try NodeAddress("a:1")
         turn { $0.found(name: "a", address: address) }
         let registration = try JSON.encode(
-            DirectoryCommand.registerKind(name: runtime.name, shards: 1, replication: nil))
+            DirectoryCommand.registerKind(name: runtime.name, shards: shards, replication: nil))
         var token = ask(.cluster(.directory(registration)))
         try pass(.seconds(10)) {
             if case .failed? = self.responses[token] { token = self.ask(.cluster(.directory(registration))) }

@@ -19,14 +19,23 @@ import Testing
     }
 
     @Test(arguments: [
-        (#"{"a":1,"b":[2,3]}"#, #"{"b":[3,2],"a":1}"#, true), (#"{"a":1}"#, #"{"a":2}"#, false),
+        (#"{"a":1,"b":[2,3]}"#, #"{"b":[2,3],"a":1}"#, true), (#"{"b":[2,3]}"#, #"{"b":[3,2]}"#, false),
+        (#"[[1,2],[3]]"#, #"[[3],[1,2]]"#, false), (#"{"a":1}"#, #"{"a":2}"#, false),
         (#"{"a":1,"b":2}"#, #"{"a":2,"b":1}"#, false),
         (#"{"a":"x\"]"}"#, #"{"a":"x\"}"}"#, false), (#"[[1],[2]]"#, #"[[1,2]]"#, false), ("3", "4", false),
         (#"{"a":{}}"#, #"{"a":[]}"#, false),
     ])
-    func `equal values have equal digests, in whatever order a set lists them`(one: String, other: String, isSame: Bool)
-    {
-        #expect((StateDigest.of(Array(one.utf8)) == StateDigest.of(Array(other.utf8))) == isSame)
+    func `only equal values have equal digests`(one: String, other: String, isSame: Bool) {
+        #expect(StateDigests.compare([page([("a", 1, one)]), page([("a", 1, other)])]).differing.isEmpty == isSame)
+    }
+
+    @Test func `order does not count beside a page of release 0_3`() throws {
+        var old = page([("a", 1, "[1,2]"), ("b", 1, "[1,2]")])
+        let bytes = old.encoded().count
+        old.dropOrder()
+        #expect(old.encoded().count == bytes - 16)
+        let pages = [try StateDigests(encoded: old.encoded()), page([("a", 1, "[2,1]"), ("b", 1, "[1,3]")])]
+        #expect(StateDigests.compare(pages).differing == [Array("b".utf8)])
     }
 
     @Test func `entities differ whose states of one revision do, as far as all pages go`() throws {

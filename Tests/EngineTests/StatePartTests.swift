@@ -164,6 +164,24 @@ struct ComparisonTests {
         #expect(second == .quarantine([97]))
     }
 
+    @Test mutating func `an entity that keeps differing does not hide later ones`() {
+        let shard = Comparison.Shard(members: members, voterCount: 2, written: LogIndex(7), quarantines: [[96]])
+        func round(_ comparison: inout Comparison) -> [Comparison.Action?] {
+            var compared: UInt64 = 0
+            comparison.begin(at: LogIndex(7), now: at(0))
+            let question = comparison.advance(shard, now: at(0), EngineSettings(), compared: &compared)
+            for member in shard.members {
+                let page = page([(97, 1, UInt64(member.rawValue))], isLast: false)
+                comparison.receive(.document(page.encoded()), from: member, now: at(0), EngineSettings())
+            }
+            return [question, comparison.advance(shard, now: at(0), EngineSettings(), compared: &compared)]
+        }
+        #expect(round(&comparison)[1] == .rebuild([[97]], members: members))
+        for member in members { comparison.receive(.document([]), from: member, now: at(0), settings) }
+        #expect(round(&comparison)[1] == nil)
+        #expect(round(&comparison)[0] == .askForDigests(at: LogIndex(7), after: [97], members: members))
+    }
+
     @Test mutating func `a failed rebuild is no reason for a quarantine`() {
         let first = round([1, 2])
         comparison.receive(.failed(.moving), from: members[1], now: at(0), settings)

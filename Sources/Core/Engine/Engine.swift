@@ -61,8 +61,11 @@ public final class Engine {
     var quarantine = Quarantine()
     var problemList = ProblemList()
     var consumers = ConsumerPositions()
-    /// The last replica whose comparison began here. A node compares one shard at a time.
-    var comparedGroup: GroupID?
+    var comparisons = ComparisonQueue()
+    /// Kinds that this program writes in another order each time, as far as rebuilds have shown it.
+    var unorderedKinds: Set<String> = []
+    /// Whether the last checkpoint began ahead of its turn.
+    var hasPreferredCheckpoint = false
     var migrationBudget = MigrationBudget()
     var memoryBudget = MemoryBudget()
     private(set) var isStopping = false
@@ -294,7 +297,7 @@ extension Engine {
     /// Whether the replica needs the next tick even if nothing happens to it.
     private func isWaiting(_ replica: Replica, floor: UInt32) -> Bool {
         guard replica.raft.isQuiescent, replica.raft.commit == replica.journaledCommit, !replica.hasCallers,
-            replica.fence == nil, !replica.isBusyWithStates
+            replica.fence == nil, !replica.isBusyWithStates, replica.rebuilds.isEmpty
         else { return true }
         guard replica.raft.role == .leader else { return false }
         return replica.servingTerm == nil || replica.isReportDue || replica.activation.isDue || !mayServe(replica)
@@ -325,8 +328,7 @@ extension Engine {
 
     private func expireRequests(of replica: Replica) {
         let oldest = now - settings.requestTimeout
-        // The rebuild itself goes on.
-        for origin in replica.rebuilds.take(where: { $0 < oldest }) { respond(to: origin, .failed(.unconfirmed)) }
+        expireRebuilds(of: replica, arrivedBefore: oldest)
         guard replica.hasCallers else { return }
         while let waiter = replica.callers.next(arrivedBefore: oldest) {
             respond(to: waiter.origin, .failed(.uncommitted))

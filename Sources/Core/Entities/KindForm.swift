@@ -42,6 +42,12 @@ package struct KindForm: Codable, Hashable, Sendable {
         }
     }
 
+    /// Whether both have the same version and the same members of the state, as far as a form lists them all.
+    package func hasState(of other: KindForm) -> Bool {
+        version == other.version && max(members.count, other.members.count) < Self.membersMax
+            && changedPaths(from: other).allSatisfy { $0.hasPrefix("event") }
+    }
+
     /// Without the paths below a changed one.
     private func changedPaths(from old: KindForm) -> [String] {
         let changed = Set(members.keys).union(old.members.keys).filter { members[$0] != old.members[$0] }

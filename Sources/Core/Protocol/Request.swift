@@ -218,6 +218,7 @@ extension Request {
     package var mayChange: Bool {
         switch self {
         case .command, .cluster(.directory): true
+        case .cluster(.replica(let inquiry)): if case .remake = inquiry.question { true } else { false }
         case .query, .history, .cluster: false
         case .shard(let question):
             switch question.topic {

@@ -99,8 +99,9 @@ extension ClusterAccess {
     private func ask(
         _ group: GroupID, _ node: NodeID, _ question: ReplicaInquiry.Question, _ timeout: Duration
     ) async -> Response {
-        await perform(
-            .cluster(.replica(ReplicaInquiry(node: node, group: group, question: question))), timeout: timeout)
+        var inquiry = ReplicaInquiry(node: node, group: group, question: question)
+        if case .states = question { inquiry.includesOrder = true }
+        return await perform(.cluster(.replica(inquiry)), timeout: timeout)
     }
 }
 
@@ -160,34 +161,47 @@ package struct RebuiltStates: Sendable {
     package var nodes: Set<NodeID> = []
     /// Why the other nodes have not.
     package var pending: [NodeID: String] = [:]
+    /// Whether a node has changed a state, or may have.
+    fileprivate var mayHaveChanged = false
 }
 
 extension ClusterAccess {
     /// Rebuilds the states of a kind, or of one entity, from their events on every node with a replica.
     ///
-    /// - Throws: `.notFound` for an entity that does not exist, `events-trimmed` if no node has all events. Then
-    ///   nothing has changed.
+    /// What a node has rebuilt is on its disk. A quarantine has ended if all replicas are equal now; otherwise `pending`
+    /// has it, under the shard's owner.
+    /// - Throws: `.notFound` for an entity that does not exist, `events-trimmed` if no node has all events.
     package func rebuildStates(_ entity: String?, of kind: String, timeout: Duration = .seconds(10))
         async throws(Failure)
         -> RebuiltStates
     {
         let questions = try await questions(about: kind, timeout: timeout)
         let status = try await status(timeout: timeout)
-        var found = RebuiltStates()
+        var (found, shards) = (RebuiltStates(), 0..<questions.shards)
         if let entity {
             let id = try EntityID(entity)
-            try await rebuild(
-                [id.bytes], in: ShardID(kind: kind, number: id.shard(of: questions.shards)), status, &found, timeout)
+            let number = id.shard(of: questions.shards)
+            try await rebuild([id.bytes], in: ShardID(kind: kind, number: number), status, &found, timeout)
+            shards = number..<number + 1
             guard found.entities > 0 || !found.pending.isEmpty else {
                 throw Failure(.notFound, "nothing is known of “\(entity)”: there is nothing to rebuild")
             }
         } else {
-            for number in 0..<questions.shards { try await rebuildAll(in: number, questions, status, &found, timeout) }
+            for number in shards { try await rebuildAll(in: number, questions, status, &found, timeout) }
         }
         if found.nodes.isEmpty, let first = found.pending.min(by: { $0.key < $1.key }) {
+            let result = found.mayHaveChanged ? "no node has confirmed the whole rebuild" : "nothing was rebuilt"
             throw Failure(
                 first.value.contains(Self.trimmed) ? .eventsTrimmed : .unavailable,
-                "nothing was rebuilt: node \(first.key) \(first.value)")
+                "\(result): node \(first.key) \(first.value)")
+        }
+        for number in shards {
+            guard let code: ShardCode = try? await questions.response(number, .code).decoded(),
+                let kept = code.quarantined.first(where: { entity?.utf8.elementsEqual($0.entity.utf8) ?? true })
+            else { continue }
+            found.pending[code.owner] =
+                (found.pending[code.owner].map { $0 + ", and " } ?? "")
+                + "keeps “\(kept.entity)” in quarantine until all its replicas are up, equal and readable"
         }
         return found
     }
@@ -217,21 +231,33 @@ extension ClusterAccess {
         }
         let silent = Set(status.members.filter { !$0.isReachable }.map(\.node))
         var most = 0
-        for node in (state.voters + state.learners).sorted() {
+        // The owner last, as it then compares quarantined entities with the others' states.
+        let nodes = (state.voters + state.learners).sorted()
+        for node in nodes.filter({ $0 != state.owner }) + nodes.filter({ $0 == state.owner }) {
             if silent.contains(node) {
                 found.pending[node] = "cannot be reached"
                 continue
             }
+            let response = await ask(state.group, node, .remake(entities), timeout)
             do throws(Failure) {
-                let report: RebuildReport = try await ask(state.group, node, .remake(entities), timeout).decoded()
+                let report: RebuildReport = try response.decoded()
                 most = max(most, report.remade)
+                if report.remade > 0 { found.mayHaveChanged = true }
                 if let first = report.kept.first {
                     found.pending[node] = "keeps the state of “\(first)” as it is, as \(Self.trimmed)"
                 } else if report.remade > 0 {
                     found.nodes.insert(node)
                 }
             } catch {
-                found.pending[node] = "has not: \(error.message)"
+                // A rebuild goes on when its caller gives up.
+                let isOpen =
+                    if case .failed(let failure) = response {
+                        failure.outcome == .unknown || error.code == .timedOut
+                    } else { true }
+                if isOpen { found.mayHaveChanged = true }
+                found.pending[node] =
+                    isOpen
+                    ? "has not confirmed it (\(error.code)), and may still finish it" : "has not: \(error.message)"
             }
         }
         found.entities += most

@@ -39,9 +39,11 @@ struct JournalReads {
     var all: some Collection<OpenRead> { byToken.values }
 
     /// - Parameter isInquiry: as in `OpenRead`.
-    mutating func begin(for origin: Origin, of group: GroupID, now: Instant, isInquiry: Bool = false) -> UInt64 {
+    mutating func begin(
+        for origin: Origin, of group: GroupID, now: Instant, isInquiry: Bool = false, dropsOrder: Bool = false
+    ) -> UInt64 {
         defer { next += 1 }
-        byToken[next] = OpenRead(origin: origin, group: group, begun: now, isInquiry: isInquiry)
+        byToken[next] = OpenRead(origin: origin, group: group, begun: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
         return next
     }
 
@@ -64,6 +66,8 @@ struct OpenRead {
     var begun: Instant
     /// Asked by an operator's tool, which has its own time limit.
     var isInquiry = false
+    /// The answer is a page of `StateDigests`, which must not have `Digest.ordered`.
+    var dropsOrder = false
 }
 
 /// The entities whose commits the shell wants reported.
@@ -74,18 +78,23 @@ struct Watches {
 }
 
 extension Engine {
+    /// - Parameter includesOrder: as in `ReplicaInquiry`.
     /// - Returns: the read's token.
     @discardableResult
-    func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin) -> UInt64 {
+    func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin, includesOrder: Bool = false)
+        -> UInt64
+    {
+        let dropsOrder =
+            if case .states = subject { !includesOrder || unorderedKinds.contains(replica.kind) } else { false }
         let (isInquiry, needsLog) =
             switch subject {
             case .history, .feed, .traces: (false, true)
             case .list: (false, false)
             case .entries, .digest, .checkpoint, .states: (true, false)
             }
+        let token = reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
         let read = JournalRead(
-            token: reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry), group: replica.group,
-            subject: subject, through: replica.applied, form: form(of: replica))
+            token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
         // The entries through `applied` are on disk, in the batch under way, or in the next one.
         if !needsLog || !disk.onceDurable({ $0.reads.append(read) }) { outputs.reads.append(read) }
         return read.token
@@ -113,7 +122,9 @@ extension Engine {
     /// The journal has read what was asked for under `token`, or could not.
     public func readEnded(_ token: UInt64, _ response: Response) {
         guard let read = reads.end(token) else { return }
-        respond(to: read.origin, response)
+        guard read.dropsOrder, var page = StateDigests(response) else { return respond(to: read.origin, response) }
+        page.dropOrder()
+        respond(to: read.origin, .document(page.encoded()))
     }
 
     /// The callers are gone or have waited too long: the journal stops reading.

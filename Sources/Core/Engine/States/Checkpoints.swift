@@ -41,6 +41,10 @@ struct Checkpoints {
     private(set) var stage = Stage.idle
     /// Since when there are changes that no checkpoint has.
     private var dirtySince: Instant?
+    /// Since when it waits for its turn.
+    private(set) var dueSince: Instant?
+    /// How often a leader's checkpoint has replaced the state.
+    private(set) var replacements = 0
     /// Whether the one for the shutdown was begun.
     private var hasFinal = false
     private var hasMissedComparison = false
@@ -71,8 +75,11 @@ struct Checkpoints {
 
     mutating func noteChanges(now: Instant) { if dirtySince == nil { dirtySince = now } }
     mutating func restartInterval(now: Instant) { dirtySince = now }
-    mutating func begin(isFinal: Bool) { (dirtySince, hasMissedComparison, hasFinal) = (nil, false, isFinal) }
-    mutating func beginForComparison() { dirtySince = nil }
+    mutating func noteDue(now: Instant) { if dueSince == nil { dueSince = now } }
+    mutating func begin(isFinal: Bool) {
+        (dirtySince, dueSince, hasMissedComparison, hasFinal) = (nil, nil, false, isFinal)
+    }
+    mutating func beginForComparison() { (dirtySince, dueSince) = (nil, nil) }
     /// The next checkpoint is due at once, so that the next comparison need not wait for it.
     mutating func missComparison() { hasMissedComparison = true }
     mutating func load(for point: SnapshotPoint) { stage = .loading(point) }
@@ -80,7 +87,7 @@ struct Checkpoints {
     mutating func noteDurable(_ index: LogIndex) { (stage, written) = (.idle, index) }
 
     /// A leader's checkpoint replaces the state, and the checkpoint under way.
-    mutating func abandon() { (stage, dirtySince) = (.idle, nil) }
+    mutating func abandon() { (stage, dirtySince, dueSince, replacements) = (.idle, nil, nil, replacements + 1) }
 
     mutating func note(_ index: LogIndex, writtenOn peer: NodeID) { reported[peer] = index }
 
@@ -96,15 +103,23 @@ extension Engine {
         if replica.hasUnsavedChanges { replica.checkpoints.noteChanges(now: now) }
     }
 
-    /// One group at a time, as a checkpoint is bulk work.
+    /// One group at a time, as a checkpoint is bulk work: the one that has been due longest. Every other turn goes to
+    /// a group with a rebuild, whose caller cannot wait behind thousands.
     func beginCheckpoints() {
         let phase: Checkpoints.NodePhase = !isStopping ? .running : isHandingOver ? .handingOver : .stopping
-        let waiting = activeReplicas.filter {
+        var waiting = activeReplicas.filter {
             $0.checkpoints.isDirty && !$0.isInstalling && mayWriteStates(of: $0)
                 && $0.checkpoints.isDue(changes(in: $0), phase: phase, now: now, settings)
         }
-        for replica in waiting { keepActive(replica) }
+        for replica in waiting {
+            keepActive(replica)
+            replica.checkpoints.noteDue(now: now)
+        }
         guard !activeReplicas.contains(where: { $0.checkpoints.stage != .idle }) else { return }
+        waiting.sort { $0.checkpoints.dueSince ?? now < $1.checkpoints.dueSince ?? now }
+        let preferred = hasPreferredCheckpoint ? nil : waiting.firstIndex { !$0.rebuilds.isEmpty }
+        if let preferred { waiting.insert(waiting.remove(at: preferred), at: 0) }
+        hasPreferredCheckpoint = preferred ?? 0 > 0
         for replica in waiting {
             replica.checkpoints.begin(isFinal: isStopping)
             if replica.directory != nil { return checkpointDirectory(replica) }
@@ -114,7 +129,9 @@ extension Engine {
 
     private func changes(in replica: Replica) -> Checkpoints.Changes? {
         guard replica.isShard else { return nil }
-        let isAwaited = replica.migration.awaitsCheckpoint || replica.shard!.rebuildAwaitsCheckpoint()
+        let isAwaited =
+            replica.migration.awaitsCheckpoint || replica.rebuilds.awaitsCheckpoint
+            || replica.shard!.rebuildAwaitsCheckpoint()
         return Checkpoints.Changes(
             entries: replica.shard!.dirtyEntries, entities: replica.shard!.dirtyEntities,
             bytes: replica.shard!.dirtyBytes, hasErasures: replica.shard!.hasScrubs, isAwaited: isAwaited,
@@ -138,7 +155,9 @@ extension Engine {
 
     private func beginCheckpoint(of replica: Replica) -> SnapshotPoint? {
         guard let point = replica.raft.snapshotPoint(at: replica.applied) else { return nil }
-        return replica.shard!.beginCheckpoint(floor: formatFloor) == nil ? nil : point
+        guard replica.shard!.beginCheckpoint(floor: formatFloor) != nil else { return nil }
+        replica.rebuilds.advance(from: .unwritten, to: .writing)
+        return point
     }
 
     /// Whether a stop has checkpoints to wait for.
@@ -201,6 +220,7 @@ extension Engine {
         keepActive(replica)
         announceCheckpoint(of: replica)
         replica.shard?.checkpointWritten(index)
+        replica.rebuilds.advance(from: .writing, to: .durable)
         advanceRebuilds(of: replica)
         if replica.hasUnsavedChanges { replica.checkpoints.restartInterval(now: now) }
         // Do not wait for the next tick during a shutdown.

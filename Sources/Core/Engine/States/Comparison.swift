@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import HoldfastEntities
 package import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -12,8 +13,8 @@ internal import HoldfastShards
 ///
 /// So a shard's owner now and then appends an empty entry, at which every replica takes a checkpoint, and compares
 /// hashes of their states. Differing states are rebuilt from their events on every replica, as none is presumed right.
-/// If they still differ, the entity is quarantined, and the rest of the shard goes on. The journals' threads for bulk
-/// reads do the work.
+/// If they still differ, the entity is quarantined, and the rest of the shard goes on. It is released when a comparison
+/// finds it equal on all replicas. The journals' threads for bulk reads do the work.
 struct Comparison {
     /// The shard as its owner sees it now.
     struct Shard {
@@ -22,19 +23,28 @@ struct Comparison {
         var voterCount: Int
         /// The owner's newest durable checkpoint.
         var written: LogIndex
-        var quarantines: Set<String> = []
+        var quarantines: Set<[UInt8]> = []
+        /// A replica that is still being copied is not compared, and may have a wrong state.
+        var hasLearners = false
     }
 
     enum Action: Equatable {
         case askForDigests(at: LogIndex, after: [UInt8], members: [NodeID])
         case rebuild([[UInt8]], members: [NodeID])
         case quarantine([UInt8])
+        case release([[UInt8]])
+        /// The one entity of the round differs, or not all replicas can be compared.
+        case keepQuarantine([UInt8])
     }
 
     private struct Round {
         /// The entry at which each replica takes a checkpoint.
         var point: LogIndex
         var begun: Instant
+        /// The only entity that it compares; nil for all.
+        var target: [UInt8]?
+        /// The next page begins after this id.
+        var after: [UInt8]
         /// Whose answer is awaited.
         var asked: Set<NodeID> = []
         var pages: [NodeID: StateDigests] = [:]
@@ -51,7 +61,11 @@ struct Comparison {
     /// Entities that differed and have been rebuilt since.
     private var rebuilt: Set<[UInt8]> = []
 
+    /// Whether it is in the node's `ComparisonQueue`.
+    var isQueued = false
+
     var isUnderWay: Bool { round != nil }
+    var target: [UInt8]? { round?.target }
     var hasUncheckedRebuilds: Bool { !rebuilt.isEmpty }
 
     /// The first call starts the interval.
@@ -61,9 +75,14 @@ struct Comparison {
         return lastEnd.map { now - $0 >= settings.comparisonInterval } ?? false && applied > through
     }
 
-    mutating func begin(at point: LogIndex, now: Instant) { round = Round(point: point, begun: now) }
+    /// - Parameter target: a quarantined entity to compare alone. Its round interrupts one for all, which continues later.
+    mutating func begin(at point: LogIndex, of target: [UInt8]? = nil, now: Instant) {
+        if round?.isRebuilding == true { rebuilt = [] }
+        round = Round(point: point, begun: now, target: target, after: target?.dropLast() ?? after)
+    }
 
     mutating func end(isComplete: Bool = false, now: Instant) {
+        guard round!.target == nil else { return round = nil }
         // States that differ after an unfinished rebuild are no reason for a quarantine.
         if round!.isRebuilding { rebuilt = [] }
         if isComplete { (through, after, rebuilt) = (round!.point, [], []) }
@@ -81,32 +100,50 @@ struct Comparison {
         }
         guard !round.isRebuilding, shard.written == round.point else { return nil }
         let missing = shard.members.filter { round.pages[$0] == nil }
-        guard missing.isEmpty else { return .askForDigests(at: round.point, after: after, members: ask(missing)) }
+        guard missing.isEmpty else { return .askForDigests(at: round.point, after: round.after, members: ask(missing)) }
         // Some may already have a later checkpoint.
-        let pages = round.pages.filter { $0.value.index == round.point }
-        guard pages.count > 1, pages[shard.members[0]] != nil else {
+        let members = shard.members.filter { round.pages[$0]!.index == round.point }
+        guard round.target == nil ? members.count > 1 && members[0] == shard.members[0] : members == shard.members
+        else {
             end(now: now)
             return nil
         }
-        let members = pages.keys.sorted()
-        let found = StateDigests.compare(members.map { pages[$0]! })
+        let pages = members.map { round.pages[$0]! }
+        let found = StateDigests.compare(pages)
         compared += UInt64(found.count)
-        let differing = found.differing.filter { !shard.quarantines.contains(String(decoding: $0, as: UTF8.self)) }
+        func isReached(_ entity: [UInt8]) -> Bool { !(found.through?.lexicographicallyPrecedes(entity) ?? false) }
+        let isWhole = members.count == shard.voterCount
+        let equal = shard.quarantines.filter {
+            isWhole && !shard.hasLearners && isReached($0) && !found.differing.contains($0)
+                && StateDigests.areComparable($0, in: pages)
+        }
+        if let target = round.target {
+            guard isReached(target) else {
+                (self.round!.pages, self.round!.after) = ([:], found.through!)
+                return nil
+            }
+            end(now: now)
+            return equal.contains(target) ? .release([target]) : .keepQuarantine(target)
+        }
+        let differing = found.differing.filter { !shard.quarantines.contains($0) }
         guard !differing.isEmpty, !settings.broken.contains(.trustStates) else {
-            (self.round!.pages, after) = ([:], found.through ?? [])
+            after = found.through ?? []
+            (self.round!.pages, self.round!.after) = ([:], after)
             // Replicas that were away are compared next time.
-            if found.through == nil { end(isComplete: members.count == shard.voterCount, now: now) }
-            return nil
+            if found.through == nil { end(isComplete: isWhole, now: now) }
+            return equal.isEmpty ? nil : .release(equal.sorted { $0.lexicographicallyPrecedes($1) })
         }
         if let entity = differing.first(where: rebuilt.contains) {
-            end(isComplete: true, now: now)
+            // The next round continues behind it, or it would hide all later entities.
+            (after, rebuilt) = (differing.last(where: rebuilt.contains)!, [])
+            end(isComplete: found.through == nil && after == pages[0].states.last?.entity, now: now)
             // One is enough for an alarm. If the code is wrong, all entities may differ; the others are still served.
             return shard.quarantines.isEmpty ? .quarantine(entity) : nil
         }
         let entities = Array(differing.prefix(Rebuilds.entitiesMax))
         rebuilt.formUnion(entities)
         self.round!.isRebuilding = true
-        return .rebuild(entities, members: ask(members))
+        return .rebuild(entities, members: ask(members.sorted()))
     }
 
     /// - Returns: those that have no open question.
@@ -117,7 +154,9 @@ struct Comparison {
         guard round?.asked.remove(member) != nil else { return }
         guard round!.isRebuilding else {
             // A replica that has not reached the entry, or could not answer, is asked again with the next tick.
-            if let page = StateDigests(response), page.index >= round!.point { round!.pages[member] = page }
+            guard let page = StateDigests(response), page.index >= round!.point else { return }
+            // An empty page that is not the last answers a question of an earlier round.
+            if page.index > round!.point || page.isLast || !page.states.isEmpty { round!.pages[member] = page }
             return
         }
         guard case .document = response else { return end(now: now) }
@@ -126,19 +165,52 @@ struct Comparison {
     }
 }
 
+/// The shards whose comparison is due, in the order in which they became due. A node compares one at a time.
+struct ComparisonQueue {
+    fileprivate var waiting: Deque<GroupID> = []
+    /// The last one whose comparison began.
+    fileprivate var last: GroupID?
+}
+
 extension Engine {
     func compareStates(among swept: ArraySlice<Replica>) {
         guard !isStopping, !disk.isImpaired else { return }
-        let last = comparedGroup.flatMap(replica)
-        if let last, last.comparison.isUnderWay { return advanceComparison(of: last) }
-        let repaired = [last].compactMap { $0 }.filter(\.comparison.hasUncheckedRebuilds)
-        for replica in repaired + swept where replica.servingTerm != nil && replica.isShard {
-            guard replica.comparison.isDue(applied: replica.applied, now: now, settings), mayServe(replica),
-                !isFenced(replica), !comparable(replica).isEmpty, let index = appendComparisonPoint(to: replica)
-            else { continue }
-            replica.comparison.begin(at: index, now: now)
-            return comparedGroup = replica.group
+        for replica in swept where !replica.comparison.isQueued && isComparisonDue(replica) {
+            replica.comparison.isQueued = true
+            comparisons.waiting.append(replica.group)
         }
+        if let last = comparisons.last.flatMap(replica) {
+            if last.comparison.isUnderWay { return advanceComparison(of: last) }
+            if last.comparison.hasUncheckedRebuilds, beginComparison(of: last) { return }
+        }
+        while let group = comparisons.waiting.popFirst() {
+            guard let replica = replica(group) else { continue }
+            replica.comparison.isQueued = false
+            if beginComparison(of: replica) { return }
+        }
+    }
+
+    private func isComparisonDue(_ replica: Replica) -> Bool {
+        replica.servingTerm != nil && replica.isShard
+            && replica.comparison.isDue(applied: replica.applied, now: now, settings)
+    }
+
+    private func beginComparison(of replica: Replica) -> Bool {
+        guard isComparisonDue(replica), replica.rebuilds.isEmpty, mayServe(replica), !isFenced(replica),
+            !comparable(replica).isEmpty, let index = appendComparisonPoint(to: replica)
+        else { return false }
+        replica.comparison.begin(at: index, now: now)
+        comparisons.last = replica.group
+        return true
+    }
+
+    /// Finds out whether a quarantined entity can be released, ahead of the queue. Call it with every tick until then.
+    func compare(_ entity: [UInt8], in replica: Replica) {
+        guard replica.comparison.target != entity else { return advanceComparison(of: replica) }
+        guard !isStopping, !disk.isImpaired, mayServe(replica), !isFenced(replica),
+            let index = appendComparisonPoint(to: replica)
+        else { return }
+        replica.comparison.begin(at: index, of: entity, now: now)
     }
 
     /// Appends an empty entry; nil if that is not possible now.
@@ -168,7 +240,8 @@ extension Engine {
         guard replica.servingTerm != nil, mayServe(replica) else { return replica.comparison.end(now: now) }
         let shard = Comparison.Shard(
             members: [node] + comparable(replica), voterCount: replica.raft.configuration.voters.count,
-            written: replica.checkpoints.written, quarantines: replica.shard!.quarantines)
+            written: replica.checkpoints.written, quarantines: replica.quarantined,
+            hasLearners: !replica.raft.configuration.learners.isEmpty)
         switch replica.comparison.advance(shard, now: now, settings, compared: &tally.statesCompared) {
         case nil: break
         case .askForDigests(let point, let after, let members):
@@ -183,14 +256,19 @@ extension Engine {
             let name = String(decoding: entity, as: UTF8.self)
             note(.quarantine(name), in: replica)
             noteQuarantine(of: entity, ShardMachine.quarantineMessage(name, of: replica.kind), replica)
+        case .release(let entities):
+            for entity in entities { note(.release(String(decoding: entity, as: UTF8.self)), in: replica) }
+            notice("a quarantine ends, as the entity's replicas are equal", group: replica.group)
+        case .keepQuarantine(let entity): replica.rebuilds.noteUnequal(entity)
         }
     }
 
     private func ask(_ question: ReplicaInquiry.Question, of members: [NodeID], _ group: GroupID) {
         for member in members {
-            let request = Request.cluster(.replica(ReplicaInquiry(node: member, group: group, question: question)))
+            var inquiry = ReplicaInquiry(node: member, group: group, question: question)
+            inquiry.includesOrder = true
             let pending = OpenRequest(
-                request: request, origin: Origin(caller: .comparison(group, member)), arrived: now)
+                request: .cluster(.replica(inquiry)), origin: Origin(caller: .comparison(group, member)), arrived: now)
             if member == node { dispatch(pending) } else { forward(pending, to: member, of: group) }
         }
     }

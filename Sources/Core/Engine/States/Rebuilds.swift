@@ -9,20 +9,43 @@ struct Rebuilds {
     /// For each request, as the node's loop replays them one after the other.
     static let entitiesMax = 256
 
-    private var callers: [(pending: OpenRequest, waiting: Set<[UInt8]>, report: RebuildReport)] = []
+    enum Stage {
+        case replaying
+        /// A crash would bring the former states back, so the caller waits for a checkpoint.
+        case unwritten, writing
+        /// On the owner, the caller still waits while a quarantine may end.
+        case durable
+    }
 
+    struct Caller {
+        let pending: OpenRequest
+        let entities: [[UInt8]]
+        /// As `Checkpoints.replacements` at its beginning.
+        let replacements: Int
+        fileprivate(set) var stage = Stage.replaying
+        /// The entities whose events are not read yet.
+        fileprivate var waiting: Set<[UInt8]>
+        /// The quarantined entities that a comparison has found unequal since.
+        fileprivate var unequal: Set<[UInt8]> = []
+        fileprivate var report = RebuildReport(remade: 0, kept: [])
+    }
+
+    private(set) var callers: [Caller] = []
+
+    var isEmpty: Bool { callers.isEmpty }
     var origins: [Origin] { callers.map(\.pending.origin) }
+    var awaitsCheckpoint: Bool { callers.contains { $0.stage == .unwritten } }
 
     func isAwaited(_ entity: [UInt8]) -> Bool { callers.contains { $0.waiting.contains(entity) } }
 
-    mutating func add(_ pending: OpenRequest, _ entities: [[UInt8]]) {
-        callers.append((pending, Set(entities), RebuildReport(remade: 0, kept: [])))
+    mutating func add(_ pending: OpenRequest, _ entities: [[UInt8]], replacements: Int) {
+        callers.append(Caller(pending: pending, entities: entities, replacements: replacements, waiting: Set(entities)))
     }
 
     /// - Parameter stored: what the journal returned: nil if the entity does not exist, with a state if events are missing.
-    /// - Returns: the callers that wait for nothing more.
-    mutating func finish(_ entity: [UInt8], _ stored: StoredState?) -> [(pending: OpenRequest, report: RebuildReport)] {
+    mutating func finish(_ entity: [UInt8], _ stored: StoredState?) {
         for position in callers.indices where callers[position].waiting.remove(entity) != nil {
+            if callers[position].waiting.isEmpty { callers[position].stage = .unwritten }
             guard let stored else { continue }
             if stored.state.isEmpty {
                 callers[position].report.remade += 1
@@ -30,14 +53,26 @@ struct Rebuilds {
                 callers[position].report.kept.append(String(decoding: entity, as: UTF8.self))
             }
         }
-        defer { callers.removeAll { $0.waiting.isEmpty } }
-        return callers.filter(\.waiting.isEmpty).map { ($0.pending, $0.report) }
+    }
+
+    mutating func advance(from old: Stage, to new: Stage) {
+        for position in callers.indices where callers[position].stage == old { callers[position].stage = new }
+    }
+
+    mutating func noteUnequal(_ entity: [UInt8]) {
+        for position in callers.indices where callers[position].stage == .durable {
+            callers[position].unequal.insert(entity)
+        }
+    }
+
+    mutating func takeCallers(where isOver: (Caller) -> Bool) -> [Caller] {
+        guard !callers.isEmpty else { return [] }
+        defer { callers.removeAll(where: isOver) }
+        return callers.filter(isOver)
     }
 
     mutating func take(where isOver: (_ arrived: Instant) -> Bool) -> [Origin] {
-        guard !callers.isEmpty else { return [] }
-        defer { callers.removeAll { isOver($0.pending.arrived) } }
-        return callers.filter { isOver($0.pending.arrived) }.map(\.pending.origin)
+        takeCallers { isOver($0.pending.arrived) }.map(\.pending.origin)
     }
 }
 
@@ -50,7 +85,9 @@ extension Engine {
         // States made by other code would be wrong.
         guard mayServe(replica) else { return reject(pending, unserved(replica)) }
         for entity in entities { replica.shard!.rebuild(entity) }
-        replica.rebuilds.add(pending, entities)
+        // It would judge the states before this rebuild.
+        if replica.comparison.target != nil { replica.comparison.end(now: now) }
+        replica.rebuilds.add(pending, entities, replacements: replica.checkpoints.replacements)
         keepActive(replica)
         advanceRebuilds(of: replica)
     }
@@ -59,9 +96,41 @@ extension Engine {
     private static let rebuildsAtOnce = 16
 
     func advanceRebuilds(of replica: Replica) {
+        if !replica.rebuilds.isEmpty { answerRebuilds(of: replica) }
         guard replica.shard?.hasRebuilds ?? false, !replica.isInstalling else { return }
         let underWay = replica.callers.parked.keys.count { $0.isRebuild }
         for load in replica.shard!.loadsForRebuilds(limit: Self.rebuildsAtOnce - underWay) { want(load, replica) }
+    }
+
+    private func answerRebuilds(of replica: Replica) {
+        let replacements = replica.checkpoints.replacements
+        for caller in replica.rebuilds.takeCallers(where: { $0.replacements != replacements }) {
+            reject(caller.pending, .rebuildReplaced)
+        }
+        // An erasure ends the rebuild of its entity.
+        for entity in replica.rebuilds.callers.flatMap(\.waiting) where !replica.shard!.isRebuilding(entity) {
+            replica.rebuilds.finish(entity, nil)
+        }
+        if !replica.hasUnsavedChanges {
+            replica.rebuilds.advance(from: .unwritten, to: replica.checkpoints.stage == .idle ? .durable : .writing)
+        }
+        let quarantined = replica.servingTerm == nil ? [] : replica.quarantined
+        func inDoubt(_ caller: Rebuilds.Caller) -> [UInt8]? {
+            caller.entities.first { quarantined.contains($0) && !caller.unequal.contains($0) }
+        }
+        for caller in replica.rebuilds.takeCallers(where: { $0.stage == .durable && inDoubt($0) == nil }) {
+            respond(to: caller.pending.origin, .json(caller.report))
+        }
+        if let entity = replica.rebuilds.callers.filter({ $0.stage == .durable }).compactMap(inDoubt).first {
+            compare(entity, in: replica)
+        }
+    }
+
+    func expireRebuilds(of replica: Replica, arrivedBefore oldest: Instant) {
+        for caller in replica.rebuilds.takeCallers(where: { $0.pending.arrived < oldest }) {
+            let isDone = caller.stage == .durable
+            respond(to: caller.pending.origin, isDone ? .json(caller.report) : .failed(.rebuildUnfinished))
+        }
     }
 
     /// An entity's events have been read, if they all exist.
@@ -74,23 +143,28 @@ extension Engine {
             if replica.rebuilds.isAwaited(entity) { replica.shard!.rebuild(entity) }
             return
         }
-        let name = String(decoding: entity, as: UTF8.self)
-        if replica.servingTerm != nil, replica.shard!.quarantines.contains(name) {
-            note(.release(name), in: replica)
-            recordNotes()
-        }
         if result.state?.state.isEmpty ?? true { quarantine.remove(entity, of: replica.group) }
-        for caller in replica.rebuilds.finish(entity, result.state) {
-            let response = Response.json(caller.report)
-            // The answer also means that a quarantine is over, so it waits for the commit.
-            if replica.servingTerm != nil {
-                respondOnceConfirmed(response, after: replica.raft.lastIndex, for: caller.pending, in: replica)
-            } else {
-                respond(to: caller.pending.origin, response)
-            }
+        if replica.rebuilds.isAwaited(entity), !unorderedKinds.contains(replica.kind) {
+            crashGuard.willLoad(entity, of: replica.kind)
+            if replica.shard!.isWrittenInVaryingOrder(entity) { unorderedKinds.insert(replica.kind) }
+            crashGuard.didRun()
         }
+        replica.rebuilds.finish(entity, result.state)
         advanceRebuilds(of: replica)
     }
+}
+
+extension Replica {
+    /// The entities that are in quarantine because their replicas differ.
+    var quarantined: Set<[UInt8]> { Set(shard?.quarantines.map { Array($0.utf8) } ?? []) }
+}
+
+extension RequestFailure {
+    fileprivate static let rebuildUnfinished = RequestFailure(
+        .unknown, .timedOut, "the rebuild is not on disk yet, and goes on. Ask again to learn its result.")
+
+    fileprivate static let rebuildReplaced = RequestFailure(
+        .unknown, .unavailable, "the owner's checkpoint has replaced this node's states during the rebuild. Ask again.")
 }
 
 /// The requested entities that this program cannot read, each with its reason, up to a limit.

@@ -15,7 +15,10 @@ public struct StateDigests: Hashable, Sendable {
         public var revision: UInt64
         /// The version of the code that made the state; 0 if unknown, or if the entity cannot be read.
         public var version: UInt32
+        /// The order within arrays does not count.
         public var digest: UInt64
+        /// The order counts. Nil from nodes of release 0.3, and for kinds that write equal states in different orders.
+        package var ordered: UInt64?
     }
 
     public init(index: LogIndex, states: [Digest] = [], isLast: Bool = false) {
@@ -32,20 +35,28 @@ public struct StateDigests: Hashable, Sendable {
     public mutating func add(_ row: EntityRow) -> Bool {
         let stored = row.stored()
         let version = stored.isQuarantined ? 0 : stored.version ?? 0
+        let hash = StateDigest(of: stored.state)
         states.append(
             Digest(
-                entity: row.entity, revision: stored.revision, version: version, digest: StateDigest.of(stored.state)))
+                entity: row.entity, revision: stored.revision, version: version, digest: hash.unordered,
+                ordered: hash.ordered))
         return states.count < Self.countMax
     }
+
+    var hasOrder: Bool { states.allSatisfy { $0.ordered != nil } }
+
+    mutating func dropOrder() { for position in states.indices { states[position].ordered = nil } }
 }
 
 extension StateDigests {
-    /// The entities whose states differ, although revision and code version are the same.
+    /// The entities whose states differ, although revision and code version are the same. The order within arrays
+    /// counts if all pages have hashes for that.
     ///
     /// - Returns: the entities, and the id up to which all replicas have been compared; nil if to the end.
     public static func compare(_ pages: [StateDigests]) -> (differing: [[UInt8]], count: Int, through: [UInt8]?) {
         let ends = pages.filter { !$0.isLast }.compactMap { $0.states.last?.entity }
         let end = ends.min { $0.lexicographicallyPrecedes($1) }
+        let hasOrder = pages.allSatisfy(\.hasOrder)
         var seen: [[UInt8]: [Digest]] = [:]
         var differing: Set<[UInt8]> = []
         for page in pages {
@@ -53,7 +64,9 @@ extension StateDigests {
             {
                 for other in seen[state.entity] ?? []
                 where other.revision == state.revision && other.version == state.version {
-                    if other.digest != state.digest { differing.insert(state.entity) }
+                    if other.digest != state.digest || (hasOrder && other.ordered != state.ordered) {
+                        differing.insert(state.entity)
+                    }
                 }
                 seen[state.entity, default: []].append(state)
             }
@@ -61,8 +74,17 @@ extension StateDigests {
         return (differing.sorted { $0.lexicographicallyPrecedes($1) }, seen.count, end)
     }
 
+    /// Whether all pages have a state of the entity that `compare` compares with all others.
+    static func areComparable(_ entity: [UInt8], in pages: [StateDigests]) -> Bool {
+        let states = pages.compactMap { $0.states.first { $0.entity == entity } }
+        return states.count == pages.count
+            && states.allSatisfy {
+                $0.version > 0 && ($0.revision, $0.version) == (states[0].revision, states[0].version)
+            }
+    }
+
     public func encoded() -> [UInt8] {
-        var writer = ByteWriter(reserving: states.reduce(16) { $0 + $1.entity.count + 22 })
+        var writer = ByteWriter(reserving: states.reduce(16) { $0 + $1.entity.count + 30 })
         writer.write(index.rawValue)
         writer.write(isLast)
         writer.write(UInt32(states.count))
@@ -72,6 +94,7 @@ extension StateDigests {
             writer.write(state.version)
             writer.write(state.digest)
         }
+        if hasOrder { for state in states { writer.write(state.ordered ?? 0) } }
         return writer.bytes
     }
 
@@ -84,6 +107,9 @@ extension StateDigests {
                     entity: try reader.readShort(), revision: try reader.read(), version: try reader.read(),
                     digest: try reader.read()))
         }
+        if !reader.isAtEnd {
+            for position in states.indices { states[position].ordered = try reader.read(UInt64.self) }
+        }
         try reader.finish()
     }
 
@@ -94,36 +120,46 @@ extension StateDigests {
     }
 }
 
-/// A hash of a state's JSON that is the same for equal values.
-///
-/// The order within arrays does not count, because a `Set` has another order in every process.
-enum StateDigest {
-    static func of(_ json: [UInt8]) -> UInt64 {
-        json.withUnsafeBytes { bytes in
+/// Hashes of a state's JSON that are the same for equal values. The order of an object's members never counts.
+struct StateDigest: Equatable {
+    /// The order within arrays does not count either, as in releases up to 0.3.
+    var unordered: UInt64 = 0
+    var ordered: UInt64 = 0
+
+    init(of json: [UInt8]) {
+        self = json.withUnsafeBytes { bytes in
             var offset = 0
-            return value(in: bytes, &offset)
+            return StateDigest(in: bytes, &offset)
         }
     }
 
     /// Hashes the value at `offset` and moves `offset` behind it. Stored JSON has no white space. Malformed JSON has a
     /// hash as well.
-    private static func value(in bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt64 {
-        guard offset < bytes.count else { return 0 }
-        let first = bytes[offset]
-        guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else { return scalar(in: bytes, &offset) }
+    private init(in bytes: UnsafeRawBufferPointer, _ offset: inout Int) {
+        guard offset < bytes.count else { return }
+        let first = UInt64(bytes[offset])
+        let isArray = first == UInt8(ascii: "[")
+        guard isArray || first == UInt8(ascii: "{") else {
+            unordered = Self.scalar(in: bytes, &offset)
+            ordered = unordered
+            return
+        }
         offset += 1
-        var sum: UInt64 = 0
         while offset < bytes.count, bytes[offset] != UInt8(ascii: "}"), bytes[offset] != UInt8(ascii: "]") {
-            var member = value(in: bytes, &offset)
+            var member = StateDigest(in: bytes, &offset)
             if offset < bytes.count, bytes[offset] == UInt8(ascii: ":") {
                 offset += 1
-                member = mixed(member, value(in: bytes, &offset))
+                let value = StateDigest(in: bytes, &offset)
+                member.unordered = Self.mixed(member.unordered, value.unordered)
+                member.ordered = Self.mixed(member.ordered, value.ordered)
             }
-            sum &+= mixed(member, UInt64(first))
+            unordered &+= Self.mixed(member.unordered, first)
+            let hash = Self.mixed(member.ordered, first)
+            ordered = isArray ? Self.mixed(ordered, hash) : ordered &+ hash
             if offset < bytes.count, bytes[offset] == UInt8(ascii: ",") { offset += 1 }
         }
         offset += 1
-        return mixed(sum, UInt64(first))
+        (unordered, ordered) = (Self.mixed(unordered, first), Self.mixed(ordered, first))
     }
 
     private static func scalar(in bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt64 {

@@ -274,7 +274,9 @@ extension ShardMachine {
         // A state without a version may be of any code. It is trusted until the shard has an entry of format 2.
         let isOwn = stored.version.map { forms.isOwn($0, runtime) } ?? (runtime.isSteady || clock.age == nil)
         do throws(Unreadable) {
-            if isOwn || settings.broken.contains(.useForeignState) {
+            // A form that only adds events need not rebuild a state, if it cannot.
+            let isKept = isTrimmed && stored.version.map { forms.hasOwnMembers($0, runtime) } ?? false
+            if isOwn || isKept || settings.broken.contains(.useForeignState) {
                 return .value(try runtime.decodeState(stored.state), revision: stored.revision)
             }
             guard let version = stored.version.map(forms.version) ?? (isTrimmed ? 1 : nil) else {
@@ -341,6 +343,24 @@ extension ShardMachine {
         return loads
     }
 
+    /// Whether the program writes the entity's state in another order after reading it, as `Codable` code does that lists
+    /// a `Set` itself. Each copy of a set has an order of its own, so with two elements 16 copies miss it once in 65,536
+    /// times. A state above 64 KiB gets fewer copies.
+    package mutating func isWrittenInVaryingOrder(_ entity: [UInt8]) -> Bool {
+        guard let position = entities.position(of: entity), case .value(let value, _) = entities.slots[position].base,
+            let json = try? value.encoded(), json.contains(UInt8(ascii: "["))
+        else { return false }
+        // All are kept, as a set's order follows from its address.
+        var copies: [any EntityValue] = []
+        defer { withExtendedLifetime(copies) {} }
+        for _ in 0..<min(max((1 << 20) / json.count, 1), 16) {
+            guard let copy = try? runtime.decodeState(json), let again = try? copy.encoded() else { return false }
+            if again != json { return again.count == json.count }
+            copies.append(copy)
+        }
+        return false
+    }
+
     /// The new checkpoint has the entity's state: from here on events are kept unapplied until it is written and the
     /// entity can be read again.
     mutating func dropState(_ position: Int) {
@@ -362,7 +382,7 @@ extension ShardMachine {
     /// Throws while the entity is quarantined or about to be rebuilt.
     @inline(__always)
     func checkAvailability(of entity: [UInt8]) throws(Failure) {
-        if !quarantines.isEmpty, quarantines.contains(String(decoding: entity, as: UTF8.self)) {
+        if !quarantines.isEmpty, quarantines.contains(where: { $0.utf8.elementsEqual(entity) }) {
             throw Failure(
                 .quarantined, Self.quarantineMessage(String(decoding: entity, as: UTF8.self), of: runtime.name))
         }

@@ -18,6 +18,8 @@ package struct ShardForms: Codable, Hashable, Sendable {
     private struct Served: Codable, Hashable, Sendable {
         var version: UInt32
         var id: UInt32
+        /// The id of an earlier form with the same members of the state.
+        var stateOf: UInt32?
     }
 
     package init() {}
@@ -32,8 +34,10 @@ package struct ShardForms: Codable, Hashable, Sendable {
         guard !metadata.isEmpty, let form = (try? JSON.decode([String: KindForm].self, from: metadata))?["form"] else {
             return false
         }
+        if !served.contains(where: { $0.id == form.id }) {
+            served.append(Served(version: form.version, id: form.id, stateOf: stateID(of: form)))
+        }
         newest = form
-        if !served.contains(where: { $0.id == form.id }) { served.append(Served(version: form.version, id: form.id)) }
         return true
     }
 
@@ -47,6 +51,19 @@ package struct ShardForms: Codable, Hashable, Sendable {
     package func isOwn(_ codeID: UInt32, _ runtime: KindRuntime) -> Bool {
         guard let own = runtime.form else { return codeID == runtime.version }
         return codeID == own.id || (codeID == own.version && firstID(of: codeID) ?? own.id == own.id)
+    }
+
+    /// Whether a form of this program's version, with the same members of the state, made a state with that code id.
+    func hasOwnMembers(_ codeID: UInt32, _ runtime: KindRuntime) -> Bool {
+        guard let own = runtime.form.flatMap(stateID(of:)) else { return false }
+        return stateID(firstID(of: codeID) ?? codeID) == own
+    }
+
+    /// Equal for forms that are known to have the same members of the state.
+    private func stateID(_ formID: UInt32) -> UInt32? { served.first { $0.id == formID }.map { $0.stateOf ?? $0.id } }
+
+    private func stateID(of form: KindForm) -> UInt32? {
+        stateID(form.id) ?? newest.flatMap { form.hasState(of: $0) ? stateID($0.id) : nil }
     }
 
     /// The version of the code that made a state with that code id.

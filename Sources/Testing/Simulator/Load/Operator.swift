@@ -23,6 +23,8 @@ struct OperatorTasks {
         case erase(Int)
         /// Activates the newest version of the kind's code for a shard, whatever most of its nodes run.
         case activate(shard: UInt32)
+        /// Rebuilds an entity on one node, while it gets commands, messages and timers.
+        case rebuild([UInt8], GroupID, NodeID)
     }
 
     struct OpenTask {
@@ -72,6 +74,21 @@ extension Simulation {
         if chance(1, of: 3) { operatorTasks.ask(.register(shards: scenario.shards)) }
         after(.milliseconds(60)) { $0.operate() }
         after(scenario.chaos) { $0.checkProgress() }
+        // After the restart, the last reads show what the rebuilds have written.
+        if scenario.load == .purses, scenario.endsWithRestart { after(.seconds(1)) { $0.askForRebuilds() } }
+    }
+
+    private func askForRebuilds() {
+        guard isChaos else { return }
+        after(span(50, 500)) { $0.askForRebuilds() }
+        guard let entity = pick(scenario.entityIDs + erasures.map { Array($0.name.utf8) }),
+            let group = watch.group(of: entity)
+        else {
+            return
+        }
+        for host in hosts where host.disk.groups[group] != nil && chance(2, of: 3) {
+            if let node = host.node { operatorTasks.ask(.rebuild(entity, group, node)) }
+        }
     }
 
     func joinNewHost() { operatorTasks.ask(.join(host: addHost().number)) }
@@ -113,6 +130,8 @@ extension Simulation {
             return .shard(
                 ShardQuestion(
                     kind: runtime.name, shard: shard, topic: .activate(version: runtime.version, isDryRun: false)))
+        case .rebuild(let entity, let group, let node):
+            return .cluster(.replica(ReplicaInquiry(node: node, group: group, question: .remake([entity]))))
         case .register(let shards):
             command = .registerKind(
                 name: unregisteredKind ?? runtime.name, shards: shards, replication: scenario.replication)
@@ -143,7 +162,7 @@ extension Simulation {
             switch goal {
             case .join(let number): joined(hosts[number], body)
             case .status: settled(body)
-            case .register, .remove, .move, .erase, .activate: break
+            case .register, .remove, .move, .erase, .activate, .rebuild: break
             }
         case .failed(let failure) where failure.outcome == .invalid:
             // The directory refused the task, which may be obsolete.
