@@ -71,7 +71,7 @@ def _disk_excess(life: Life, node: Node) -> str | None:
     if used > 1.5 * predicted + DISK_ALLOWANCE_BYTES:
         return f"{node.journal} uses {used:,} bytes, and {predicted:,} are predicted"
     # A backup that is killed holds trimming back for a minute.
-    if settings.retain is not None and settings.checkpoint_entries and not life.cluster.interruptions:
+    if settings.retain is not None and settings.checkpoint_entries and not life.cluster.commands_killed:
         most = settings.retain + 2 * settings.checkpoint_entries
         for shard, (first, last) in held.items():
             if shard.startswith(("account", "order")) and last - first > most:

@@ -15,7 +15,7 @@ from typing import Any
 
 from .gateway import Gateway
 from .plan import Settings
-from .processes import Ports, Result, Service, execute
+from .processes import Interruption, Ports, Result, Service, execute
 from .verdict import Judge
 
 NODES_MAX = 7
@@ -57,9 +57,9 @@ class Cluster:
         self.nodes: list[Node] = []
         self.bank_version = settings.bank_version
         self.is_upgraded = not settings.begins_with_earlier_release
-        # The operator's next command is killed after this many seconds.
-        self.interruption: float | None = None
-        self.interruptions = 0
+        # It strikes the operator's next command.
+        self.interruption: Interruption | None = None
+        self.commands_killed = 0
         self._ports = ports
         self._numbers = itertools.count(1)
 
@@ -125,8 +125,8 @@ class Cluster:
     def line(self, command: str, *words: object, program: str | None = None) -> list[str]:
         return [program or self.program(is_upgraded=True), *command.split(), *map(str, words)]
 
-    def _execute(self, words: Sequence[str], seconds: float | None = None) -> Result:
-        return execute(words, seconds or 2 * self.judge.patience)
+    def _execute(self, words: Sequence[str], interruption: Interruption | None = None) -> Result:
+        return execute(words, 2 * self.judge.patience, interruption)
 
     def connection(self) -> list[str]:
         return ["--connect", self.addresses]
@@ -143,14 +143,15 @@ class Cluster:
         return self._repeat(lambda: self._execute(line))
 
     def attempt(self, command: str, *words: object) -> Result:
-        """One attempt, which may be killed half-way."""
-        seconds, self.interruption = self.interruption, None
-        if seconds is None:
+        """One attempt, which may be killed or paused half-way."""
+        interruption, self.interruption = self.interruption, None
+        if interruption is None:
             return self.run(command, *words)
         line = self.line(command, *words)
-        self.judge.note(f"timeout -s KILL {seconds:.3f} {shlex.join(line)}")
-        self.interruptions += 1
-        return self._execute(line, seconds)
+        self.judge.note(interruption.applied_to(shlex.join(line)))
+        result = self._execute(line, interruption)
+        self.commands_killed += result.code == -signal.SIGKILL
+        return result
 
     def operate(self, command: str, *words: object, is_done: Callable[[], object] = lambda: False) -> Result:
         """Repeats a command to the cluster until it succeeds, or `is_done` finds that an earlier attempt has."""

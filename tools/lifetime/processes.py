@@ -92,11 +92,32 @@ class Service:
         self.send(signal.SIGCONT)
 
 
-def execute(words: Sequence[str], seconds: float) -> Result:
-    """Runs a program, and kills it if it takes longer."""
+@dataclass(frozen=True)
+class Interruption:
+    after_seconds: float
+    # Without a pause, the program is killed.
+    pause_seconds: float | None = None
+
+    def applied_to(self, command: str) -> str:
+        """As a person would type it."""
+        if self.pause_seconds is None:
+            return f"timeout -s KILL {self.after_seconds:.3f} {command}"
+        pause = f"kill -STOP $!; sleep {self.pause_seconds}; kill -CONT $!"
+        return f"{command} & sleep {self.after_seconds:.3f}; {pause}; wait $!"
+
+
+def execute(words: Sequence[str], seconds: float, interruption: Interruption | None = None) -> Result:
+    """Runs a program, and kills it if it takes longer than `seconds`."""
     with subprocess.Popen(
         words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, encoding="utf-8"
     ) as process:
+        if interruption and interruption.pause_seconds is None:
+            seconds = interruption.after_seconds
+        elif interruption and interruption.pause_seconds:
+            time.sleep(interruption.after_seconds)
+            process.send_signal(signal.SIGSTOP)
+            time.sleep(interruption.pause_seconds)
+            process.send_signal(signal.SIGCONT)
         try:
             output, errors = process.communicate(timeout=seconds)
         except subprocess.TimeoutExpired:

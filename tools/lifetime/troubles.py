@@ -12,6 +12,7 @@ from .cluster import UNAVAILABLE, Node
 from .life import Life
 from .operations.copies import take_backup
 from .operations.members import pin
+from .processes import Interruption
 from .receiver import FAILED_AFTERWARDS, NOBODY_THERE, TAKEN
 from .workers import JAM
 
@@ -63,8 +64,10 @@ def a_pause(life: Life, dice: random.Random) -> None:
 
 
 def an_interruption(life: Life, dice: random.Random) -> None:
-    """The operator's command is killed half-way."""
-    life.cluster.interruption = dice.choice([0.05, 0.1, 0.2, 0.5]) * dice.uniform(1, 2)
+    """The operator's command is killed or paused half-way."""
+    life.cluster.interruption = Interruption(
+        dice.uniform(0.1, dice.choice([0.3, 0.6, 1.5])), dice.choice([None, None, 3])
+    )
 
 
 def an_open_reader(life: Life, dice: random.Random) -> None:

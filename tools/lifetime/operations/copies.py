@@ -132,9 +132,6 @@ def _go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_p
     if "--name" in text:
         node.is_named = False
     cluster.operate("timers release")
-    # An effect that was parked at that time is parked again.
-    if life.model.receipts_waived:
-        cluster.operate("outbox retry", "--handler", "receipt")
     for entity in left:
         if entity.kind == "account" or not life.are_receipts_held:
             life.customers.erase(entity, insists=True)

@@ -112,12 +112,12 @@ def replace_a_node(life: Life) -> None:
 def repair(life: Life, node: Node) -> None:
     """The node is stopped, and its lock is held."""
     before = {member["node"] for member in life.cluster.members()} - {life.cluster.number(node)}
-    interruptions = life.cluster.interruptions
+    killed = life.cluster.commands_killed
     said = life.cluster.operate_on_files("node repair", *life.cluster.options(node))
     life.cluster.start(node)
     life.cluster.await_ready(node)
     text = said.output + said.errors
-    is_interrupted = life.cluster.interruptions > interruptions
+    is_interrupted = life.cluster.commands_killed > killed
     if "--name" in text or is_interrupted:
         node.is_named = False
     if "pin" in text or is_interrupted:
