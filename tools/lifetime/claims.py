@@ -20,7 +20,7 @@ def _replicas(status: Any) -> dict[str, list[int]]:
 
 def settle(life: Life) -> dict[str, list[int]]:
     """Returns where the replicas are."""
-    life.cluster.operate("cluster wait", len(life.cluster.nodes), "--settled")
+    life.cluster.look("cluster wait", len(life.cluster.nodes), "--settled")
     return _replicas(life.cluster.status())
 
 

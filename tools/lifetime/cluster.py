@@ -140,6 +140,7 @@ class Cluster:
     def look(self, command: str, *words: object, program: str | None = None) -> Result:
         """Asks the cluster something, until it answers."""
         line = self.line(command, *words, *self.connection(), "--json", program=program)
+        self.judge.note(shlex.join(line))
         return self._repeat(lambda: self._execute(line))
 
     def attempt(self, command: str, *words: object) -> Result:
