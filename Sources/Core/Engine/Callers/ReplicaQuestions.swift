@@ -28,7 +28,10 @@ extension Engine {
         case .entries(_, let through), .digest(_, let through):
             reject(pending, .notHere(through, committed: committed))
         case .checkpoint(let offset): read(.checkpoint(offset: offset), of: replica, for: pending.origin)
-        case .states(let index, let after): read(.states(at: index, after: after), of: replica, for: pending.origin)
+        case .states(let index, let after):
+            read(
+                .states(at: index, after: after), of: replica, for: pending.origin, includesOrder: inquiry.includesOrder
+            )
         case .remake(let entities): rebuild(entities, pending, replica)
         case .hold(let backup, let milliseconds): fence(replica, for: backup, milliseconds, pending)
         case .release(let backup): unfence(replica, for: backup, pending)

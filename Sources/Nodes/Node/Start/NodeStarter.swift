@@ -56,6 +56,12 @@ struct NodeStarter: Sendable {
         } catch {
             throw NodeError(error.code, error.message)
         }
+        if let refusal = configuration.engine.shard.refusal { throw NodeError(.configuration, refusal) }
+        for name in configuration.engine.shard.ignored {
+            configuration.logger.warning(
+                "a setting has no effect, as it is the same in every cluster: remove it",
+                metadata: ["setting": "engine.shard.\(name)"])
+        }
         network.security = try await loadSecurity()
         _ = try advertised(listen)
     }
