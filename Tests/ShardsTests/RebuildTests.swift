@@ -139,7 +139,7 @@ import Testing
                 try ShardMachine(
                     runtime: leader.replica.runtime, settings: leader.replica.settings,
                     restored: leader.replica.journal.restored
-                ).quarantines == ["alice"])
+                ).quarantines == [Array("alice".utf8)])
             if let end {
                 leader.replica.machine.note(end)
                 try commitNotes(of: &leader)

@@ -134,6 +134,12 @@ import Testing
         #expect(old.replica.machine.allWork.map { Array($0.entity.utf8) } == [Array(ids[1].utf8)])
     }
 
+    @Test mutating func `ids with other bytes are quarantined and released apart`() throws {
+        let ids = ["jos\u{e9}", "jose\u{301}"]
+        leader.replica.machine.perform(ids.map(Action.quarantine) + [.release(ids[0])], of: [], at: .zero)
+        #expect(leader.replica.machine.quarantines == [Array(ids[1].utf8)])
+    }
+
     @Test mutating func `messages of ids with other bytes do not wait for each other`() throws {
         for id in ["jos\u{e9}", "jose\u{301}"] { try run("pay", on: id) }
         #expect(leader.replica.machine.takeWork(at: .zero, wall: .zero).count == 2)

@@ -155,8 +155,8 @@ extension Engine {
                 let own = replica.isAbsent ? "lacks the kind" : "has other code"
                 add(.kindUnserved, "needs version \(replica.shard!.version), and the node's program \(own)")
             }
-            let quarantined = replica.shard!.quarantines.union(
-                quarantine[replica.group].keys.map { String(decoding: $0, as: UTF8.self) })
+            let quarantined = replica.shard!.quarantines.union(quarantine[replica.group].keys)
+                .map { String(decoding: $0, as: UTF8.self) }
             if !quarantined.isEmpty {
                 add(.quarantine, "has \(Problem.list(quarantined.sorted().map { "“\($0)”" })) in quarantine")
             }

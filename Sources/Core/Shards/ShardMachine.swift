@@ -58,7 +58,7 @@ public struct ShardMachine: Sendable {
     /// What this program writes as the version of its states; see `ShardForms`.
     package internal(set) var codeID: UInt32 = 0
     /// Entities whose replicas have different states after the same events and the same code version.
-    public internal(set) var quarantines: Set<String>
+    public internal(set) var quarantines: Set<[UInt8]>
     /// The newest empty entry: every replica takes a checkpoint there, so that their states can be compared.
     public internal(set) var comparisonPoint = LogIndex.zero
     var tombstones: TombstoneTable

@@ -160,6 +160,11 @@ package struct Restoration {
         let list = erasures?.shards.first { $0.shard == replica.shard }
         var eraser = LogEraser(list?.erased ?? [], pepper: list?.pepper)
         if let start { try eraser.survey(start.state) }
+        if let start, list != nil {
+            try source.forEachBatch(of: replica, from: replica.firstIndex, through: start.point.index) { entries in
+                for entry in entries { eraser.survey(retained: entry) }
+            }
+        }
         let end = points[replica.group]?.through ?? replica.lastIndex
         try source.forEachBatch(of: replica, from: start?.point.index.next ?? LogIndex(1)) { entries in
             for entry in entries { eraser.survey(entry, isCopied: entry.index <= end) }

@@ -63,8 +63,7 @@ extension Engine {
             guard let changed = shard.changedEntities(where: selection.takes) else {
                 return respond(to: origin, .failed(.notLeader))
             }
-            let quarantined = Set(shard.quarantines.map { Array($0.utf8) })
-            read(.list(selection, changed: changed, quarantined: quarantined), of: replica, for: origin)
+            read(.list(selection, changed: changed, quarantined: shard.quarantines), of: replica, for: origin)
         case .traces(let entity): read(.traces(of: entity), of: replica, for: origin)
         case .work, .settle, .code, .erase, .erasure, .activate, .mark, .erasures:
             return respond(to: origin, .failed(.notLeader))

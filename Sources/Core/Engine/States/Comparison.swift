@@ -240,7 +240,7 @@ extension Engine {
         guard replica.servingTerm != nil, mayServe(replica) else { return replica.comparison.end(now: now) }
         let shard = Comparison.Shard(
             members: [node] + comparable(replica), voterCount: replica.raft.configuration.voters.count,
-            written: replica.checkpoints.written, quarantines: replica.quarantined,
+            written: replica.checkpoints.written, quarantines: replica.shard!.quarantines,
             hasLearners: !replica.raft.configuration.learners.isEmpty)
         switch replica.comparison.advance(shard, now: now, settings, compared: &tally.statesCompared) {
         case nil: break

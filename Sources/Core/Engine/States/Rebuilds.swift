@@ -114,7 +114,7 @@ extension Engine {
         if !replica.hasUnsavedChanges {
             replica.rebuilds.advance(from: .unwritten, to: replica.checkpoints.stage == .idle ? .durable : .writing)
         }
-        let quarantined = replica.servingTerm == nil ? [] : replica.quarantined
+        let quarantined = replica.servingTerm == nil ? [] : replica.shard?.quarantines ?? []
         func inDoubt(_ caller: Rebuilds.Caller) -> [UInt8]? {
             caller.entities.first { quarantined.contains($0) && !caller.unequal.contains($0) }
         }
@@ -152,11 +152,6 @@ extension Engine {
         replica.rebuilds.finish(entity, result.state)
         advanceRebuilds(of: replica)
     }
-}
-
-extension Replica {
-    /// The entities that are in quarantine because their replicas differ.
-    var quarantined: Set<[UInt8]> { Set(shard?.quarantines.map { Array($0.utf8) } ?? []) }
 }
 
 extension RequestFailure {

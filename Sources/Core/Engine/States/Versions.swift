@@ -230,8 +230,8 @@ extension Engine {
     func answerVersions(_ pending: OpenRequest, _ replica: Replica) {
         guard let shard = replica.shard else { return reject(pending, .notLeader) }
         var entities = quarantine[replica.group]
-        for name in shard.quarantines {
-            entities[Array(name.utf8)] = ShardMachine.quarantineMessage(name, of: replica.kind)
+        for entity in shard.quarantines {
+            entities[entity] = ShardMachine.quarantineMessage(String(decoding: entity, as: UTF8.self), of: replica.kind)
         }
         let sorted = entities.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         let code = ShardCode(

@@ -178,7 +178,7 @@ struct ShardMeta: Sendable {
     var forms = ShardForms()
     var tombstones = TombstoneTable()
     /// As `ShardMachine.quarantines`.
-    var quarantines: Set<String> = []
+    var quarantines: Set<[UInt8]> = []
 
 }
 
@@ -198,7 +198,7 @@ extension ShardMeta {
             forms = stored.forms ?? ShardForms()
             tombstones = stored.graveyard ?? TombstoneTable()
             tombstones.hasBlanks = stored.hasBlanks ?? false
-            quarantines = Set(stored.quarantines ?? [])
+            quarantines = Set((stored.quarantines ?? []).map { Array($0.utf8) })
             buckets = stored.keyBuckets
         } catch {
             throw MalformedBytes("the checkpoint's meta value cannot be read: \(error)")
@@ -216,7 +216,10 @@ extension ShardMeta {
         if forms.newest != nil { stored.forms = forms }
         if !tombstones.isEmpty { stored.graveyard = tombstones }
         if tombstones.hasBlanks { stored.hasBlanks = true }
-        if !quarantines.isEmpty { stored.quarantines = quarantines.sorted() }
+        if !quarantines.isEmpty {
+            let sorted = quarantines.sorted { $0.lexicographicallyPrecedes($1) }
+            stored.quarantines = sorted.map { String(decoding: $0, as: UTF8.self) }
+        }
         if work.next > 1 {
             if work.rows == nil { stored.work = WorkItem.json(of: work.items) }
             stored.workRows = work.rows

@@ -382,7 +382,7 @@ extension ShardMachine {
     /// Throws while the entity is quarantined or about to be rebuilt.
     @inline(__always)
     func checkAvailability(of entity: [UInt8]) throws(Failure) {
-        if !quarantines.isEmpty, quarantines.contains(where: { $0.utf8.elementsEqual(entity) }) {
+        if !quarantines.isEmpty, quarantines.contains(entity) {
             throw Failure(
                 .quarantined, Self.quarantineMessage(String(decoding: entity, as: UTF8.self), of: runtime.name))
         }

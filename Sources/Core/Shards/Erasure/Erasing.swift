@@ -175,7 +175,7 @@ extension ShardMachine {
             // Lists prefer what is in memory over the journal.
             entities.markChanged(position)
         }
-        quarantines = quarantines.filter { !isErased(Array($0.utf8)) }
+        quarantines = quarantines.filter { !isErased($0) }
         rebuilding = rebuilding.filter { !isErased($0) }
         partlyRebuilt = partlyRebuilt.filter { !isErased($0.key) }
         rebuildsWanted = rebuildsWanted.filter { !isErased($0) }

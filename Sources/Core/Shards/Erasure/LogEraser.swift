@@ -70,7 +70,13 @@ package struct LogEraser {
         for item in meta.work.items + state.work { note(Array(item.entity.utf8), revision: 0, at: state.index) }
     }
 
-    /// Notes the next entry.
+    /// Notes an entry that is retained before that checkpoint. A refusal may be all that is left of its entity.
+    package mutating func survey(retained entry: Entry) {
+        guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload) else { return }
+        note(record.entity, revision: record.firstRevision &- 1, at: entry.index)
+    }
+
+    /// Notes the next entry after the checkpoint.
     /// - Parameter isCopied: false after the end of the copy. Data that was erased there is missing before it, too.
     package mutating func survey(_ entry: Entry, isCopied: Bool) {
         guard entry.type == .record else {
@@ -163,7 +169,7 @@ package struct LogEraser {
         var meta = try ShardMeta(json: state.meta)
         meta.work.items.removeAll { erased.contains(Array($0.entity.utf8)) }
         if meta.work.rows != nil { meta.work.rows = state.work.count }
-        meta.quarantines = meta.quarantines.filter { !erased.contains(Array($0.utf8)) }
+        meta.quarantines.subtract(erased)
         state.meta = meta.json()
     }
 

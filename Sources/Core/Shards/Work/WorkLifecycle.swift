@@ -283,8 +283,8 @@ extension ShardMachine {
             // An earlier entry may have dropped the item, so that it does not end here.
             case .done(let numbers) where !completing.isEmpty: completing.subtract(numbers)
             case .park(let parked): completing.remove(parked.work)
-            case .quarantine(let entity): quarantines.insert(entity)
-            case .release(let entity): quarantines.remove(entity)
+            case .quarantine(let entity): quarantines.insert(Array(entity.utf8))
+            case .release(let entity): quarantines.remove(Array(entity.utf8))
             default: break
             }
         }

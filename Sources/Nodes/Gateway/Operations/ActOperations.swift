@@ -77,7 +77,7 @@ extension ClusterOperator {
         do throws(Failure) { progress = try await questions.progress(of: receipt, in: shard, patience: patience) } catch
         {
             throw Failure(
-                Failure.Code("outcome-unknown"),
+                .outcomeUnknown,
                 "the entity is erased at revision \(receipt.revision), but it is unknown whether the journals are wiped "
                     + "yet, as the shard's owner does not answer")
         }

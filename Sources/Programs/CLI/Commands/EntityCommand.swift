@@ -266,7 +266,7 @@ struct EntityErase: AsyncParsableCommand {
             }
             do {
                 return try await acting.erase(entity.id, of: entity.kind, key: key, patience: patience)
-            } catch let failure as Failure where failure.code == Failure.Code("outcome-unknown") {
+            } catch let failure as Failure where failure.code == .outcomeUnknown {
                 throw CommandFailure(unknown: failure, requestID: key)
             }
         }
