@@ -74,18 +74,28 @@ class Customers:
 
     def erase(self, entity: Entity, *, insists: bool) -> bool:
         """Returns whether the answer says that nothing is left."""
-        sent = time.monotonic()
-        answer = self._until_certain("DELETE", path_of(entity), None, self.new_key(), insists)
+        # Earlier releases ignore the key.
+        sent, key = time.monotonic(), self.new_key() if self.cluster.is_upgraded else None
+        answer = self._until_certain("DELETE", path_of(entity), None, key, insists)
         if answer.status == 200:
-            self.note_erasure(entity, answer.body, sent)
+            self.note_erasure(entity, answer.body, sent, key)
             return not answer.body["pending"]
         if not answer.says_nothing_happened and answer.code != "not-found":
             self.judge.fail("operations-succeed", f"erasing {entity}: {answer}")
         return False
 
-    def note_erasure(self, entity: Entity, body: Any, sent: float) -> None:
+    def repeat_erasure(self, erasure: Erasure) -> None:
+        answer = self._until_certain("DELETE", path_of(erasure.entity), None, erasure.key, insists=True)
+        is_same = answer.status == 200 and receipt_of(answer.body) == erasure.receipt
+        self.judge.expect(
+            "erasures-once", is_same, f"{erasure.entity} was erased at {erasure.receipt}; again: {answer}"
+        )
+        if answer.status == 200 and not is_same:
+            self.note_erasure(erasure.entity, answer.body, erasure.answered)
+
+    def note_erasure(self, entity: Entity, body: Any, sent: float, key: str | None = None) -> None:
         with self.model.lock:
-            self.model.erasures[entity].append(Erasure(entity, receipt_of(body), sent, time.monotonic()))
+            self.model.erasures[entity].append(Erasure(entity, receipt_of(body), sent, time.monotonic(), key))
 
     @staticmethod
     def _path(command: Command) -> str:

@@ -78,6 +78,7 @@ class Erasure:
     receipt: Receipt
     sent: float
     answered: float
+    key: str | None = None
 
 
 @dataclass(frozen=True)
@@ -143,7 +144,8 @@ class Model:
             return [command for commands in self.commands.values() for command in commands]
 
     def last_erasure(self, entity: Entity) -> Erasure | None:
-        return max(self.erasures.get(entity, []), key=lambda erasure: erasure.receipt.revision, default=None)
+        erasures = self.erasures.get(entity, [])
+        return max(erasures, key=lambda each: (each.receipt.revision, each.receipt.entry), default=None)
 
     def is_erased(self, command: Command) -> bool:
         erasure = self.last_erasure(command.entity)

@@ -48,7 +48,10 @@ def _transfer(life: Life, dice: random.Random, account: Entity, others: list[Ent
 
 def _repeat(life: Life, dice: random.Random, entity: Entity) -> None:
     answered = [each for each in life.model.commands.get(entity, [])[-50:] if each.key and each.outcome is Outcome.DONE]
-    if answered:
+    erasures = [each for each in life.model.erasures.get(entity, []) if each.key]
+    if erasures and dice.random() < 0.5:
+        life.customers.repeat_erasure(dice.choice(erasures))
+    elif answered:
         life.customers.repeat(dice.choice(answered))
 
 

@@ -26,6 +26,7 @@ CLAIMS = {
     "consumers": "A consumer gets every event.",
     "receipts": "An effect runs at least once and always under one id, and not while its handler is paused.",
     "read-models": "A read model has what the events make.",
+    "erasures-once": "An erasure that is retried with its key gets its first receipt.",
     "nothing-is-left": "After an erasure no file has the id.",
     "backup-succeeds": "A healthy cluster can be backed up.",
     "backup-complete": "A verified backup has one moment, all retained history, and as many entries as it says.",
