@@ -136,6 +136,43 @@ struct KindFormTests {
         }
     }
 
+    private enum Sale: Codable { case sold }
+    private enum SaleOrReturn: Codable { case sold, returned }
+
+    private struct Shop<Event: Codable & Sendable>: Entity {
+        static var kind: String { "basket" }
+        static var commands: Commands<Self> { ["sell": Sell.self] }
+        var sum = 0
+        mutating func apply(_: Event) { sum += 1 }
+
+        struct Sell: Command {
+            func decide(_ shop: Shop) -> Decision<Event, Int> {
+                Decision(try! JSONDecoder().decode(Event.self, from: Data(#"{"sold":{}}"#.utf8)), reply: shop.sum + 1)
+            }
+        }
+    }
+
+    @Test func `a form that only adds an event serves the states whose events are trimmed`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let old = try await start(0, Shop<Sale>.self, retaining: 0)
+        let shop = try await old.entities(Shop<Sale>.self, shards: 1)["a"]
+        var sum = 0
+        func isTrimmed() throws -> Bool {
+            let reader = try JournalReader(directory: "\(folder)/0")
+            defer { reader.close() }
+            let request = LoadRequest(entity: [97], wantsState: true, key: nil, checkpoint: .zero, isRebuild: true)
+            return try reader.load(GroupID(1), [request])[0].state?.state.isEmpty == false
+        }
+        repeat { sum = try await shop.send(Shop<Sale>.Sell()).reply } while try !isTrimmed()
+        await old.stop()
+        for _ in 1...2 {
+            let new = try await start(0, Shop<SaleOrReturn>.self, retaining: 0)
+            sum += 1
+            #expect(try await new.entities(Shop<SaleOrReturn>.self)["a"].send(Shop<SaleOrReturn>.Sell()).reply == sum)
+            await new.stop()
+        }
+    }
+
     @Test func `a form has the members at any depth, whatever their order and the names of their types`() {
         struct Old: Codable { var (seat, paid) = (0, Date()) }
         struct Reordered: Codable { var (paid, seat) = (Date(), 0) }

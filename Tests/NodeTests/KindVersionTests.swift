@@ -174,19 +174,16 @@ struct KindVersionTests {
         let codes = try await one.questions(about: "basket").codes()
         #expect(try codes[0].code.get().quarantined.map(\.entity) == ["a"])
 
+        let inVain = try await one.rebuildStates("a", of: "basket")
+        #expect(inVain.pending.values.contains { $0.contains("keeps “a” in quarantine") }, "\(inVain)")
+
         await three.stop()
         three = try await start("three", Basket<First>.self, seeds: [one.address])
         try await three.waitUntilReady()
         try await one.waitUntilSettled()
         let rebuilt = try await one.rebuildStates(nil, of: "basket")
         #expect(rebuilt.entities == 2 && rebuilt.nodes.count == 3 && rebuilt.pending.isEmpty, "\(rebuilt)")
-        // Another entry ends the quarantine.
-        var reply: UInt32?
-        while reply == nil, ContinuousClock.now < end {
-            reply = try? await baskets["a"].send(Add()).reply
-            try await Task.sleep(for: .milliseconds(20))
-        }
-        #expect(reply == 1)
+        #expect(try await baskets["a"].send(Add()).reply == 1)
         for node in [three, two, one] {
             let own = try await node.entities(Basket<First>.self, shards: 1)
             #expect(try await own["b"].state(consistency: .local).state.count == 2)
