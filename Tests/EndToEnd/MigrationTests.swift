@@ -2,19 +2,16 @@ import Foundation
 import HoldfastClient
 import HoldfastProcesses
 import HoldfastProtocol
+import HoldfastTesting
 import Testing
 
 extension EndToEnd {
-    /// Starts the folders in `Golden`, which earlier releases wrote in the format of 0.1.
+    /// Starts the folders in `Golden`, which earlier releases wrote.
     @Suite struct Migration {
         @Test(arguments: [("0.1.0", 1), ("0.1.0", 3), ("0.2.0", 3)])
         func `a cluster of the first format is migrated when it starts`(release: String, count: Int) async throws {
             try await Stage.run { stage in
-                let archive =
-                    URL(filePath: #filePath).deletingLastPathComponent().path + "/Golden/\(release)-\(count).tar.gz"
-                let unpacked = try await stage.run(
-                    ["tar", "-xzf", archive, "-C", stage.folder], executable: "/usr/bin/env")
-                try #require(unpacked.exit == .code(0), "\(unpacked)")
+                try await unpack("\(release)-\(count)", on: stage)
                 let ports = try FreePorts.pick(count)
                 let seeds = ports.map { "127.0.0.1:\($0)" }
                 let nodes = try ports.enumerated().map {
@@ -44,6 +41,99 @@ extension EndToEnd {
                     let result = try await stage.run(command, at: nodes[0])
                     #expect(result.exit == .code(0), "\(result)")
                 }
+            }
+        }
+
+        @Test(arguments: [("0.3.0-3", 3), ("0.3.0-floor2", 2)])
+        func `a cluster of release 0_3 keeps its keys, timers and erasures, and delivers its open messages`(
+            archive: String, format: Int
+        ) async throws {
+            try await Stage.run { stage in
+                try await unpack(archive, on: stage)
+                let ports = try FreePorts.pick(3)
+                let seeds = ports.map { "127.0.0.1:\($0)" }
+                let nodes = try ports.enumerated().map { number, port in
+                    var launch = try stage.launch("node\(number + 1)", port: port, seeds: seeds)
+                    launch.executable = try builtProgram("holdfast-examples")
+                    return try stage.begin(launch)
+                }
+                for node in nodes { try await node.waitUntilReady() }
+                let examples = Examples(stage: stage, node: nodes[0])
+                try await examples.run("cluster", "wait", "3", "--settled", "--timeout", "60")
+                let cluster = try await Cluster.connect(to: seeds)
+                #expect(try await cluster.status().format.map { Int($0) } == format)
+                await cluster.close()
+                try await examples.expectContents(transferred: 100)
+                try await examples.run("cluster", "finalize")
+                try await examples.expectContents(transferred: 100)
+                try await examples.run("journal", "verify")
+            }
+        }
+
+        @Test(arguments: ["0.3.0-3", "0.3.0-floor2"], [("restore", "backup"), ("import", "export.jsonl")])
+        func `a backup or export of release 0_3 becomes a cluster`(
+            archive: String, source: (command: String, file: String)
+        ) async throws {
+            try await Stage.run { stage in
+                try await unpack(archive, on: stage)
+                var launch = try stage.launch("new")
+                launch.executable = try builtProgram("holdfast-examples")
+                let made = try await stage.run(
+                    ["journal", source.command, "--from", "\(stage.folder)/\(source.file)", "--data", launch.data],
+                    executable: launch.executable)
+                try #require(made.exit == .code(0), "\(made)")
+                let examples = Examples(stage: stage, node: try await stage.start(launch))
+                try await examples.run("timers", "release")
+                try await examples.expectContents(transferred: 0)
+                try await examples.run("journal", "verify")
+            }
+        }
+
+        private func unpack(_ name: String, on stage: Stage) async throws {
+            let archive = URL(filePath: #filePath).deletingLastPathComponent().path + "/Golden/\(name).tar.gz"
+            let unpacked = try await stage.run(
+                ["tar", "-xzf", archive, "-C", stage.folder], executable: "/usr/bin/env")
+            try #require(unpacked.exit == .code(0), "\(unpacked)")
+        }
+
+        /// A cluster with the data of `Golden/record-examples`.
+        private struct Examples {
+            let stage: Stage
+            let node: ChildNode
+
+            @discardableResult
+            func run(_ arguments: String..., exit: Int32 = 0) async throws -> String {
+                let result = try await stage.run(arguments, at: node, executable: node.launch.executable)
+                #expect(result.exit == .code(exit), "\(arguments): \(result)")
+                return result.line
+            }
+
+            private func expectSoon(_ kind: String, _ id: String, has text: String) async throws {
+                let end = ContinuousClock.now + .seconds(30)
+                var state = try await run("entity", "get", kind, id, "--json")
+                while !state.contains(text), ContinuousClock.now < end {
+                    try await Task.sleep(for: .milliseconds(100))
+                    state = try await run("entity", "get", kind, id, "--json")
+                }
+                #expect(state.contains(text), "\(state)")
+            }
+
+            func expectContents(transferred: Int) async throws {
+                func deposit(_ cents: Int, to id: String, key: String, exit: Int32 = 0) async throws -> String {
+                    let command = #"{"cents":\#(cents)}"#
+                    return try await run(
+                        "entity", "send", "account", id, "deposit", command, "--request-id", key, exit: exit)
+                }
+                // Retries get the answers that the earlier release gave, from a checkpoint and from the log.
+                #expect(try await deposit(1_000, to: "alice", key: "first") == "1000")
+                #expect(try await deposit(500, to: "alice", key: "second") == "1500")
+                _ = try await deposit(7, to: "erased-person", key: "gone", exit: 65)
+                #expect(try await run("entity", "ask", "account", "erased-person", "balance") == "0")
+                try await expectSoon(
+                    "account", "alice", has: #"{"balance":\#(1_500 - transferred),"isClosed":false,"inFlight":0}"#)
+                #expect(try await run("entity", "ask", "account", "bob", "balance") == "\(transferred)")
+                try await expectSoon("order", "soon", has: #""status":"expired""#)
+                #expect(try await run("entity", "timers", "order", "never").contains("expiry"))
             }
         }
     }
