@@ -290,6 +290,8 @@ for target in package.targets where target.type != .system {
             .enableUpcomingFeature("MemberImportVisibility"),
             .enableUpcomingFeature("InternalImportsByDefault"),
         ]
+    // For tools/simulate: exclusive access is checked as in a debug build, also where release programs skip it for speed.
+    if Context.environment["HOLDFAST_CHECKED_ACCESS"] != nil { target.swiftSettings?.append(.define("CHECKED_ACCESS")) }
     // For tools/build-tests: fast enough for the simulator, but with the checks of a debug build.
     let isHot = ["Core/", "Journal", "Simulator", "Linearizability"].contains { target.path?.contains($0) ?? false }
     if isHot, Context.environment["HOLDFAST_OPTIMIZE"] != nil {
@@ -298,7 +300,7 @@ for target in package.targets where target.type != .system {
 }
 
 // For tools/test-releases. Compiled as applications are: without package access or the features above.
-for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "020"] {
+for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "020", "030"] {
     let products = ["Commands", "HTTP", "Macros", "Operations", "PostgreSQL", "ReadModels", "Testing", "Webhooks"]
         .map { Target.Dependency.target(name: "Holdfast" + $0) }
     let (api, examples, tests) = ("API\(release)", "Examples\(release)", "Examples\(release)Tests")
