@@ -29,6 +29,7 @@ class Backup:
     # The moments that `--until` may name.
     moments: list[Moment]
     is_paused: bool
+    has_pins: bool
     said: Result
     is_checked: bool = False
 

@@ -39,7 +39,7 @@ def _check_copy(life: Life, database: str, cut: Cut, trimmed: Mapping[str, int])
 
 def take_backup(life: Life) -> None:
     path, moments, is_paused = f"backup{life.customers.number()}", list(life.moments), life.is_paused
-    limit = time.monotonic() + life.judge.patience
+    pins, limit = dict(life.pins), time.monotonic() + life.judge.patience
     while True:
         terms, began = _terms(life), time.monotonic()
         result = life.cluster.attempt("cluster backup", "--to", path, *life.cluster.connection(), "--timeout", 60)
@@ -53,7 +53,9 @@ def take_backup(life: Life) -> None:
             life.judge.expect("backup-succeeds", terms != _terms(life), f"no owner has changed, and {result}")
     shards = json.loads(Path(path, "manifest.json").read_text())["shards"]
     cut = Cut({shard["shard"]: shard["index"] for shard in shards}, began, time.monotonic())
-    life.backups.append(Backup(path, cut, moments, is_paused, result))
+    # Another operator may have changed pins meanwhile.
+    has_pins = bool(pins) and pins == life.pins and not life.is_troubled
+    life.backups.append(Backup(path, cut, moments, is_paused, has_pins, result))
 
 
 def check_backups(life: Life) -> None:
@@ -158,6 +160,8 @@ def restore(life: Life) -> None:
         words += ["--erasures", "erasures.json"]
         erased = _erased_between(life, cut, None)
     said = _make(life, node, "journal restore", words)
+    is_silent = backup.has_pins and "pin" not in said.output + said.errors
+    life.judge.expect("operator-choices", not is_silent, f"the nodes that shards were pinned to are gone, and {said}")
     _go_on_with(life, node, cut, erased, was_paused=was_paused, said=said)
 
 
