@@ -77,8 +77,9 @@ import Testing
         let events = EventRun(Array(#"[{"incremented":{"by":1}}]"#.utf8), of: 1)
         node.stored.state = StoredState(events: [events], insteadOf: StoredState(revision: 1, state: []))
         let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, question: .remake([Array("a".utf8)]))
-        for _ in 1...2 {
+        for isUnchanged in [false, true] {
             let token = node.ask(.cluster(.replica(inquiry)))
+            #expect((node.responses[token] != nil) == isUnchanged, "only a changed entity waits for a tick")
             try node.pass(.seconds(1)) { node.responses[token] != nil }
             #expect(try node.document(token) == RebuildReport(remade: 1, kept: []))
             #expect(!replica.hasUnsavedChanges && replica.checkpoints.stage == .idle)

@@ -151,6 +151,8 @@ extension Engine {
         }
         replica.rebuilds.finish(entity, result.state)
         advanceRebuilds(of: replica)
+        // A whole kind takes thousands of requests, which should not each wait for a tick.
+        if replica.rebuilds.awaitsCheckpoint { beginCheckpoints() }
     }
 }
 
