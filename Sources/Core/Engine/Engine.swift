@@ -24,39 +24,75 @@ public final class Engine {
     /// Random bits for values that must be unguessable; nil in a simulation, where a seed decides everything.
     let entropy: (() -> UInt64)?
 
-    // Exclusivity checks at run time are off for what each request uses many times. It is safe because no method calls
-    // out while it changes one of these.
+    // Release programs do not check exclusive access to what each request uses many times. No method may call out
+    // while it changes one of these; tests and the simulator check that.
 
     /// Every kind that this process can run.
     private(set) var runtimes: [String: KindRuntime] = [:]
-    @exclusivity(unchecked) var groups = Groups()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var groups = Groups()
     /// The newest committed directory that this node has applied.
-    @exclusivity(unchecked) var router = Router()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var router = Router()
     var membership = Membership()
     var coordinator = Coordinator()
     var copyBudget = CopyBudget()
     var reporter: Reporter
     var addressBook: AddressBook
 
-    @exclusivity(unchecked) private(set) var now: Instant
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private(set) var now: Instant
     /// This node's own wall clock.
     private(set) var wall: WallTime
-    @exclusivity(unchecked) var clock: ClusterClock
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var clock: ClusterClock
     private var lastTick: Instant
     private var hasTicked = false
 
-    @exclusivity(unchecked) var outputs = EngineOutputs()
-    @exclusivity(unchecked) var due = DueWork()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var outputs = EngineOutputs()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var due = DueWork()
     /// Every step of a group borrows this array for its messages, so that it stays in the processor's cache.
-    @exclusivity(unchecked) var stepMessages: [Outputs.Addressed] = []
-    @exclusivity(unchecked) var disk: Disk
-    @exclusivity(unchecked) var peers = Peers()
-    @exclusivity(unchecked) var clients = Clients()
-    @exclusivity(unchecked) var admission = Admission()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var stepMessages: [Outputs.Addressed] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var disk: Disk
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var peers = Peers()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var clients = Clients()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var admission = Admission()
     var forwarded: ForwardedRequests
     var reads = JournalReads()
     var wipes = Wipes()
-    @exclusivity(unchecked) var watches = Watches()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var watches = Watches()
     let crashGuard: CrashGuard
     var quarantine = Quarantine()
     var problemList = ProblemList()
@@ -70,12 +106,18 @@ public final class Engine {
     var memoryBudget = MemoryBudget()
     private(set) var isStopping = false
 
-    @exclusivity(unchecked) var tally = EngineCounters()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var tally = EngineCounters()
     var kindCounters: [String: KindCounters] = [:]
     /// Whether new requests must wait because the loop has other work. Asked before each one.
     public var isTurnOver: () -> Bool = { false }
     /// Nil unless the program has a tracer.
-    @exclusivity(unchecked) package var traces: RequestSpans?
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    package var traces: RequestSpans?
     /// The effects that this program has handlers for, for display.
     public var effectHandlers: [String] = []
 

@@ -9,17 +9,17 @@ final class Replica {
     let shardNumber: UInt32
     let kind: String
     // Checked for exclusive access in debug builds only, as each request uses these many times.
-    #if !DEBUG
+    #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var raft: RaftGroup
     /// Outputs of the group that the engine has not performed yet.
-    #if !DEBUG
+    #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var outputs = Outputs()
     /// Exactly one of the two is set: a shard of entities, or the directory.
-    #if !DEBUG
+    #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var shard: ShardMachine?
@@ -41,18 +41,48 @@ final class Replica {
     /// The commit index that the journal has.
     var journaledCommit: LogIndex
     // Unchecked: as in `Engine`.
-    @exclusivity(unchecked) var callers = WaitingCallers()
-    @exclusivity(unchecked) var checkpoints: Checkpoints
-    @exclusivity(unchecked) var sender = CheckpointSender()
-    @exclusivity(unchecked) var receiver = CheckpointReceiver()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var callers = WaitingCallers()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var checkpoints: Checkpoints
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var sender = CheckpointSender()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var receiver = CheckpointReceiver()
     var retention = Retention()
-    @exclusivity(unchecked) var rebuilds = Rebuilds()
-    @exclusivity(unchecked) var migration = StateMigration()
-    @exclusivity(unchecked) var comparison = Comparison()
-    @exclusivity(unchecked) var activation = VersionActivation()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var rebuilds = Rebuilds()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var migration = StateMigration()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var comparison = Comparison()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var activation = VersionActivation()
     var fence: BackupFence?
-    @exclusivity(unchecked) var majority = MajorityWatch()
-    @exclusivity(unchecked) var formerOwner = FormerOwner()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var majority = MajorityWatch()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var formerOwner = FormerOwner()
 
     init(group: GroupID, tally: KindCounters, shardNumber: UInt32, raft: RaftGroup, writtenCheckpoint: LogIndex) {
         self.group = group

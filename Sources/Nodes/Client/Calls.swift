@@ -23,8 +23,14 @@ package final class Calls {
     private let loop: any EventLoop
     private let clock: MonotonicClock
     // Unchecked for speed: nothing calls out while one of these changes.
-    @exclusivity(unchecked) private var table: CallTable
-    @exclusivity(unchecked) private var completions: [Completion] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var table: CallTable
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var completions: [Completion] = []
     private var ticker: RepeatedTask?
     private var isPerforming = false
     /// Set before the first call, and released by `close`. Not weak, as an object with weak references is slower to

@@ -20,7 +20,10 @@ final class ClusterLoop: CallCarrier {
         var node: NodeID?
         /// The wire protocol's version, while it is open.
         var version: UInt16 = 0
-        @exclusivity(unchecked) var frame = ByteWriter(reserving: 0)
+        #if !DEBUG && !CHECKED_ACCESS
+            @exclusivity(unchecked)
+        #endif
+        var frame = ByteWriter(reserving: 0)
         /// Frames have been queued since the last flush.
         var hasQueued = false
         /// When an attempt on it last failed. Other nodes are preferred until it answers, or for `suspicionMax`.
@@ -44,13 +47,22 @@ final class ClusterLoop: CallCarrier {
         didSet { ownerLinks = [NodeLink?](repeating: nil, count: map?.owners.count ?? 0) }
     }
     /// The connection to each group's owner, by the group's index in the map; set at its first use.
-    @exclusivity(unchecked) private var ownerLinks: [NodeLink?] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var ownerLinks: [NodeLink?] = []
     /// The unanswered attempt of each call, by the call's slot.
-    @exclusivity(unchecked) private var attempts: [(correlation: UInt64, link: NodeLink)?] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var attempts: [(correlation: UInt64, link: NodeLink)?] = []
     private var map: ClusterMap?
     private var kinds: [String: KindRecord] = [:] { didSet { lastKind = nil } }
     /// Saves hashing the kind's name, as requests in a row mostly have the same one.
-    @exclusivity(unchecked) private var lastKind: KindRecord?
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var lastKind: KindRecord?
     private var addresses: [NodeID: String] = [:]
     /// The nodes that recoveries have given up. If they run again, writes that they accept are lost.
     private var lineage: [NodeID] = []

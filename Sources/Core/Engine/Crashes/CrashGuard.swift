@@ -19,7 +19,10 @@ internal import HoldfastShards
 /// - It reports peers as `lost` and `reached`, and exchanges `CrashNotice`s with them.
 final class CrashGuard {
     /// What was running in processes that ended: known for certain.
-    @exclusivity(unchecked) var suspects = Suspects()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var suspects = Suspects()
     /// The groups that keep entities in memory for trials.
     var groupsWithPins: Set<GroupID> = []
     private var lost = LostProcesses()

@@ -54,10 +54,19 @@ final class PeerState {
     fileprivate var newestForward: UInt64 = 0
 
     // Unchecked: as in `Engine`.
-    @exclusivity(unchecked) private(set) var main = ByteWriter(reserving: 0)
-    @exclusivity(unchecked) private var bulk = ByteWriter(reserving: 0)
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private(set) var main = ByteWriter(reserving: 0)
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var bulk = ByteWriter(reserving: 0)
     /// Frames closed because they were full.
-    @exclusivity(unchecked) private var closed: [(bytes: [UInt8], isBulk: Bool)] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var closed: [(bytes: [UInt8], isBulk: Bool)] = []
     private var lastSent: Instant = .zero
 
     /// - Returns: whether this is another process than the last one.

@@ -3,11 +3,20 @@ final class Document {
     let bytes: [UInt8]
     // Unchecked for speed: a document belongs to one call of `JSON.decode`, and no method calls out while it changes a
     // token.
-    @exclusivity(unchecked) private(set) var tokens: [Token]
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private(set) var tokens: [Token]
     /// Set where nothing can be thrown; `JSON.decode` throws it at the end.
-    @exclusivity(unchecked) var failure: JSONError?
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var failure: JSONError?
     /// The innermost value whose `init(from:)` has thrown, for errors without a path.
-    @exclusivity(unchecked) private(set) var failedAt = 0
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private(set) var failedAt = 0
 
     /// - Throws: what `Scanner` finds wrong.
     init(_ bytes: [UInt8], depthMax: Int = JSON.documentDepthMax) throws(JSONError) {

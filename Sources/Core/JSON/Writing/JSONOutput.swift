@@ -26,17 +26,44 @@ final class JSONOutput {
 
     // Unchecked for speed: an output belongs to one call of `JSON.encode`, and no method calls out while it accesses
     // one of these.
-    @exclusivity(unchecked) var bytes: [UInt8]
-    @exclusivity(unchecked) var frames: [Frame] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var bytes: [UInt8]
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var frames: [Frame] = []
     /// The innermost open frame; -1 before the first.
-    @exclusivity(unchecked) var top = -1
-    @exclusivity(unchecked) var memberStarts: [Int] = []
-    @exclusivity(unchecked) var detachment: Detachment?
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var top = -1
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var memberStarts: [Int] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var detachment: Detachment?
     /// Set where nothing can be thrown; the next throwing call throws it.
-    @exclusivity(unchecked) var failure: JSONError?
-    @exclusivity(unchecked) var excerpt: Excerpt?
-    @exclusivity(unchecked) private var serial: UInt32 = 0
-    @exclusivity(unchecked) private var calls = 0
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var failure: JSONError?
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var excerpt: Excerpt?
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var serial: UInt32 = 0
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private var calls = 0
 
     /// The most nested calls of `encode(to:)`: stops a type that encodes itself endlessly.
     private static let callsMax = 4 * JSON.documentDepthMax

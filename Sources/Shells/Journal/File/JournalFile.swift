@@ -26,7 +26,10 @@ public final class JournalFile {
     var replicas: [GroupID: StoredGroup] = [:]
     var hasRecovered = false
     var nextReplica: Int64
-    @exclusivity(unchecked) var nextPosition: Int64 = 1
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var nextPosition: Int64 = 1
     var flushedThrough: Int64
     var rowsSinceFlush = 0
     var bytesSinceFlush = 0
@@ -35,7 +38,10 @@ public final class JournalFile {
     /// The sum of all groups' `ballots`.
     var ballots: UInt64 = 0
     /// The entity hashes of the entries being appended. A property to reuse its storage.
-    @exclusivity(unchecked) var hashes: [UInt32] = []
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var hashes: [UInt32] = []
 
     /// Groups whose rows the current transaction must write.
     private var touched: [StoredGroup] = []

@@ -5,7 +5,10 @@ import HoldfastPrimitives
 final class RowInsert {
     let rows: Int
     /// The rows that are bound and wait for the others.
-    @exclusivity(unchecked) private(set) var boundRows = 0
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    private(set) var boundRows = 0
     private let statement: Statement
     /// Each parameter's current value. Most equal those of the last run, and comparing is cheaper than binding.
     private let bound: UnsafeMutableBufferPointer<Value>
