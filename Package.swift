@@ -214,14 +214,15 @@ let package = Package(
         .testTarget(name: "JournalTests", dependencies: ["HoldfastJournal", "CFaultyDisk"], exclude: ["Golden"]),
         .testTarget(name: "TransportTests", dependencies: ["HoldfastTransport", "HoldfastCertificates", .nioEmbedded]),
         .testTarget(
-            name: "NodeTests", dependencies: ["Holdfast", "HoldfastSchemas", "HoldfastWebhooks", .nioEmbedded]),
+            name: "NodeTests",
+            dependencies: ["Holdfast", "HoldfastSchemas", "HoldfastWebhooks", .inMemoryLogging, .nioEmbedded]),
         .testTarget(name: "LinearizabilityTests", dependencies: ["HoldfastLinearizability"]),
         .testTarget(name: "OperationsTests", dependencies: ["HoldfastOperations"]),
         .testTarget(name: "ProcessesTests", dependencies: ["HoldfastProcesses"]),
         .testTarget(
             name: "GatewayTests",
             dependencies: [
-                "HoldfastGateway", .crypto, .product(name: "InMemoryLogging", package: "swift-log"),
+                "HoldfastGateway", .crypto, .inMemoryLogging,
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
             ]),
         // An application with a bug, run in its own processes.
@@ -321,6 +322,7 @@ extension Target.Dependency {
     static let crypto: Self = .product(name: "Crypto", package: "swift-crypto")
     static let dequeModule: Self = .product(name: "DequeModule", package: "swift-collections")
     static let httpTypes: Self = .product(name: "HTTPTypes", package: "swift-http-types")
+    static let inMemoryLogging: Self = .product(name: "InMemoryLogging", package: "swift-log")
     static let logging: Self = .product(name: "Logging", package: "swift-log")
     static let nioCore: Self = .product(name: "NIOCore", package: "swift-nio")
     static let nioEmbedded: Self = .product(name: "NIOEmbedded", package: "swift-nio")

@@ -49,8 +49,8 @@ public struct ShardSettings: Hashable, Sendable {
 }
 
 extension ShardSettings {
-    /// Why a node must not start: the program relies on keys that a shard forgets, so a late retry would be applied twice.
-    package var refusal: String? {
+    /// Set if the program relies on keys that a shard forgets. The node starts all the same, as it did in release 0.3.
+    package var keyWindowProblem: String? {
         let fixed = Memory()
         guard requested.keysFor > fixed.keysFor || requested.keysMin > fixed.keysMin else { return nil }
         return "the program raises keysRememberedFor or keysRememberedMin, but every shard remembers its newest "
@@ -82,13 +82,13 @@ extension ShardSettings {
         set { requested.sessionBytesMax = newValue }
     }
 
-    @available(*, deprecated, message: "The same in every cluster. A node refuses to start with a higher value.")
+    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
     public var keysRememberedMin: Int {
         get { Memory().keysMin }
         set { requested.keysMin = newValue }
     }
 
-    @available(*, deprecated, message: "The same in every cluster. A node refuses to start with a higher value.")
+    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
     public var keysRememberedFor: Span {
         get { Memory().keysFor }
         set { requested.keysFor = newValue }

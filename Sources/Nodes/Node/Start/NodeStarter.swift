@@ -56,7 +56,7 @@ struct NodeStarter: Sendable {
         } catch {
             throw NodeError(error.code, error.message)
         }
-        if let refusal = configuration.engine.shard.refusal { throw NodeError(.configuration, refusal) }
+        if let problem = configuration.engine.shard.keyWindowProblem { configuration.logger.error("\(problem)") }
         for name in configuration.engine.shard.ignored {
             configuration.logger.warning(
                 "a setting has no effect, as it is the same in every cluster: remove it",
