@@ -66,6 +66,7 @@ import Testing
         ]
         (state.forgottenOpened, state.meta) = (4, Array("{}".utf8))
         if version >= 7 { try state.addTimers([1, 2], total: 2) }
+        if version >= 8 { try state.addTombstone(5) }
         try file.write(
             batch { [point, state] in
                 $0.checkpoint(group1, at: point, state)
@@ -97,13 +98,13 @@ import Testing
         "SELECT * FROM groups", "SELECT *, hex(meta) FROM checkpoints", "SELECT * FROM entities",
         "SELECT *, hex(replies) FROM sessions",
         "SELECT * FROM request_keys", "SELECT * FROM discards", "SELECT * FROM events", "SELECT * FROM entity_states",
-        "SELECT * FROM shard_status", "SELECT * FROM work",
+        "SELECT * FROM shard_status", "SELECT * FROM work", "SELECT * FROM erasures",
         "SELECT file_uuid, cluster_uuid, node, name, start_counter, next_replica, flushed_through FROM file",
         "SELECT start, process_uuid FROM starts", "SELECT * FROM peers",
         "SELECT type, name, sql FROM sqlite_schema ORDER BY name", "PRAGMA user_version", "PRAGMA application_id",
     ]
 
-    @Test(arguments: 6...7) func `a version is written as it was when it shipped`(version: Int) throws {
+    @Test(arguments: 6...8) func `a version is written as it was when it shipped`(version: Int) throws {
         let (now, then) = (Folder(), Folder())
         try make(now, version: version)
         if ProcessInfo.processInfo.environment["HOLDFAST_WRITE_GOLDEN"] == "\(version)" {
@@ -124,7 +125,7 @@ import Testing
         for table in Self.tables { #expect(try now.rows(table) == then.rows(table), "\(table)") }
     }
 
-    @Test(arguments: 1...7) func `a file of each version is looked at as it is, migrated, verified and written on`(
+    @Test(arguments: 1...8) func `a file of each version is looked at as it is, migrated, verified and written on`(
         version: Int
     ) throws {
         let folder = Folder()
@@ -133,7 +134,7 @@ import Testing
         #expect(try visitor.verify().isSound)
         visitor.close()
         // Version 4 only adds columns, so a file gets its number with the first entry that needs them.
-        #expect(try folder.rows("PRAGMA user_version") == ["\(version < 7 ? min(version, 3) : 7)"])
+        #expect(try folder.rows("PRAGMA user_version") == ["\(version < 7 ? min(version, 3) : version)"])
         let (file, recovery) = try JournalFile.opened(folder)
         #expect(recovery.identity.cluster == UniqueID(high: 1, low: 2))
         #expect(recovery.groups.map(\.descriptor.shardName) == ["directory", "counter/0"])
@@ -145,8 +146,9 @@ import Testing
         // Version 1 did not store how far a retired replica's log had reached.
         let promised = version == 1 ? nil : LogPosition(term: Term(9), index: LogIndex(2))
         #expect(recovery.tombstones == [Tombstone(group: GroupID(2), term: Term(9), vote: nil, promised: promised)])
-        #expect(try folder.rows("PRAGMA user_version") == [version < 7 ? "3" : "7"])
+        #expect(try folder.rows("PRAGMA user_version") == [version < 7 ? "3" : "\(version)"])
         #expect(found.shard.work.map(\.id) == (version < 7 ? [] : [1, 2]))
+        #expect(found.shard.tombstones.count == (version < 8 ? 0 : 1))
         #expect(recovery.peers == (version < 3 ? [] : [Self.peer]))
         #expect(recovery.identity.starts.count == 2)
         // Earlier versions counted their starts but did not store the processes.
@@ -155,8 +157,8 @@ import Testing
         try file.write(batch { $0.append(group1, log.increments(3, term: 2)) })
         let reader = try JournalReader(path: file.path, index: file.index)
         #expect(try reader.verify().isSound)
-        // The retired replica's entries are deleted later, in idle time.
-        #expect(try reader.verify().entries == (version == 1 ? 12 : 14))
+        // The retired replica's entries are deleted later, in idle time, and do not count.
+        #expect(try reader.verify().entries == 12)
         reader.close()
         try file.close()
     }
