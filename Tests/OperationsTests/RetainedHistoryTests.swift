@@ -1,6 +1,8 @@
 import Foundation
+import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
@@ -116,6 +118,19 @@ import Testing
         await node.stop()
         try exportAndImport("one/journal.db", to: "imported")
         #expect(try revisions("imported/journal.db") == [erasure + 1])
+    }
+
+    @Test func `a paused handler stays paused after a restore and after an import`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one", retaining: nil)
+        let pause = try JSON.encode(DirectoryCommand.pauseEffects(handler: "mail"))
+        _ = await node.perform(.cluster(.directory(pause)), timeout: .seconds(10))
+        await node.stop()
+        try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/restored")
+        try exportAndImport("one/journal.db", to: "imported")
+        for name in ["restored", "imported"] {
+            #expect(try reading("\(name)/journal.db") { try $0.replayDirectory() }.pausedEffects == ["mail"])
+        }
     }
 
     @Test(arguments: [(FormatVersion.second, 6), (FormatVersion.third, 7)])

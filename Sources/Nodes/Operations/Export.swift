@@ -43,7 +43,7 @@ package enum Exporter {
                 exportedAt: Timestamp.iso8601(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)),
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
                     ExportLine.Header.Kind(name: $0.name, shards: $0.shards, replication: $0.replication)
-                }))
+                }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects))
         var entries = 0
         func writeEntries(of shard: ShardStatus, from first: LogIndex, through last: LogIndex? = nil) throws {
             try reader.forEachBatch(of: shard, from: first, through: last) { read in
@@ -83,6 +83,8 @@ enum ExportLine {
         var cluster: String
         var exportedAt: String
         var kinds: [Kind]
+        /// Nil if no handler is paused.
+        var pausedEffects: [String]?
 
         struct Kind: Codable {
             var name: String
@@ -93,6 +95,7 @@ enum ExportLine {
         enum CodingKeys: String, CodingKey {
             case holdfast, format, cluster, kinds
             case exportedAt = "exported_at"
+            case pausedEffects = "paused_effects"
         }
     }
 

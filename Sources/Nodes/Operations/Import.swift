@@ -16,6 +16,8 @@ package struct Importer {
         package var cluster = ""
         package var shards = 0
         package var entries = 0
+        /// Handlers that were paused, and still are; nil for none.
+        package var pausedEffects: [String]?
     }
 
     private let name: String
@@ -34,7 +36,8 @@ package struct Importer {
         try NewCluster.make(in: folder) { file, cluster in
             summary.cluster = cluster.description
             do {
-                directory = try NewCluster.write(to: file, cluster, kinds: kinds)
+                directory = try NewCluster.write(
+                    to: file, cluster, kinds: kinds, pausedEffects: summary.pausedEffects ?? [])
             } catch let refusal as DirectoryRefusal {
                 throw invalid(lines, refusal.message)
             }
@@ -82,7 +85,9 @@ package struct Importer {
         hasRetained = value["format"]?.integer == 2
         do throws(JSONError) {
             var first: UInt32 = 1
-            return try JSON.decode(ExportLine.Header.self, from: line).kinds.map { kind in
+            let header = try JSON.decode(ExportLine.Header.self, from: line)
+            summary.pausedEffects = header.pausedEffects
+            return header.kinds.map { kind in
                 defer { first &+= UInt32(clamping: kind.shards) }
                 return KindRecord(
                     name: kind.name, shards: kind.shards, replication: kind.replication, firstGroup: GroupID(first))

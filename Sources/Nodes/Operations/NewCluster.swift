@@ -35,8 +35,13 @@ enum NewCluster {
     }
 
     /// Writes a directory with one member and these kinds.
-    /// - Parameter old: the directory that is restored, whose acts are kept; nil for an import.
-    static func write(to file: JournalFile, _ cluster: UniqueID, kinds: [KindRecord], after old: DirectoryState? = nil)
+    /// - Parameters:
+    ///   - pausedEffects: handlers that stay paused, as their effects would otherwise run at the first start.
+    ///   - old: the directory that is restored, whose acts are kept; nil for an import.
+    static func write(
+        to file: JournalFile, _ cluster: UniqueID, kinds: [KindRecord], pausedEffects: [String],
+        after old: DirectoryState? = nil
+    )
         throws -> DirectoryState
     {
         let now = WallTime(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
@@ -50,6 +55,7 @@ enum NewCluster {
         for kind in kinds.sorted(by: { $0.firstGroup < $1.firstGroup }) {
             commands.append(.registerKind(name: kind.name, shards: kind.shards, replication: kind.replication))
         }
+        commands += pausedEffects.map { .pauseEffects(handler: $0) }
         // The new cluster has no members with older programs.
         commands.append(.finalizeFormat(floor: FormatVersion.newest))
         // Timers that were due while nobody served the shards may be obsolete.

@@ -32,6 +32,11 @@ package struct Restoration {
         /// With `--erasures`: listed entities that are restored all the same.
         package var notErased: [NotErased]?
 
+        /// Handlers that were paused, and still are; nil for none.
+        package var pausedEffects: [String]?
+        /// Shards that were pinned to a node of the old cluster; nil for none.
+        package var unpinned: [String]?
+
         package struct NotErased: Encodable {
             package var kind: String
             package var id: String
@@ -60,6 +65,9 @@ package struct Restoration {
             try until.map { try Self.points(of: replicas.values.sorted { $0.group < $1.group }, in: source, until: $0) }
             ?? [:]
         summary.shards = old.shards.count
+        if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
+        let pinned = old.shards.filter { $0.pinnedLeader != nil }
+        if !pinned.isEmpty { summary.unpinned = pinned.map(\.name) }
         guard until != nil else { return }
         let short = points.values.filter { $0.leftOut > 0 }
         summary.leftOut = short.reduce(0) { $0 + $1.leftOut }
@@ -109,7 +117,8 @@ package struct Restoration {
     package mutating func write(to folder: String, progress: (Int64) -> Void = { _ in }) throws {
         try NewCluster.make(in: folder) { file, cluster in
             (summary.cluster, summary.shards) = (cluster.description, 0)
-            let new = try NewCluster.write(to: file, cluster, kinds: old.kinds, after: old)
+            let new = try NewCluster.write(
+                to: file, cluster, kinds: old.kinds, pausedEffects: old.pausedEffects, after: old)
             for shard in new.shards { try write(shard, to: file, progress) }
         }
     }

@@ -237,7 +237,16 @@ struct JournalRestore: ParsableCommand {
                 "\(entity.kind)/\(entity.id) is NOT erased: \(entity.reason). Erase it once the cluster runs.")
         }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
-        if !dryRun { StandardOutput.line("Start it with: \(Program.current.name) node --data \(data)") }
+        if let shards = summary.unpinned { StandardOutput.line("No longer pinned to a node: \(Problem.list(shards))") }
+        for line in dryRun ? [] : Self.nextSteps(data, paused: summary.pausedEffects) { StandardOutput.line(line) }
+    }
+
+    /// The last lines of a restore or import.
+    static func nextSteps(_ data: String, paused: [String]?) -> [String] {
+        let program = Program.current.name
+        return (paused ?? []).map { "The effects of \($0) stay paused until: \(program) effects resume \($0)" } + [
+            "The node is named node-1; --name does not change that.", "Start it with: \(program) node --data \(data)",
+        ]
     }
 }
 

@@ -81,11 +81,11 @@ struct JournalImport: ParsableCommand {
             try folder.moveIntoPlace()
         }
         let summary = importer.summary
+        let entries = counted(summary.entries, "entry", "entries")
         output.show(
             summary,
-            text: "\(data): \(counted(summary.entries, "entry", "entries")) of \(counted(summary.shards, "shard")), "
-                + "as cluster \(summary.cluster)",
-            "Start it with: \(Program.current.name) node --data \(data)")
+            lines: ["\(data): \(entries) of \(counted(summary.shards, "shard")), as cluster \(summary.cluster)"]
+                + JournalRestore.nextSteps(data, paused: summary.pausedEffects))
     }
 }
 
