@@ -45,7 +45,7 @@ import Testing
         /// The events that each journal returns; nil if they are trimmed.
         var events: [NodeID: String] = [:]
         var owner: Engine { cluster.engines.first { $0.replica(group)?.servingTerm != nil }! }
-        var isQuarantined: Bool { owner.replica(group)!.quarantined == [id] }
+        var isQuarantined: Bool { owner.replica(group)!.shard!.quarantines == [id] }
         var follower: NodeID { cluster.engines.first { $0 !== owner }!.node }
 
         init(_ runtime: KindRuntime, events count: Int = 2, version: UInt32 = FormatVersion.newest) throws {
