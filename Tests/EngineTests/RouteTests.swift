@@ -15,7 +15,7 @@ import Testing
         let kind = try #require(cluster.engines[0].directory?.kinds.first)
         let ids = Dictionary((0..<200).map { Array("c\($0)".utf8) }.map { (kind.shard(of: $0), $0) }) { $1 }
         var asked: [(token: UInt64, route: String)] = []
-        for engine in cluster.engines {
+        for engine in cluster.running {
             for (shard, id) in ids.sorted(by: { $0.key < $1.key }) {
                 let command = EntityCommand(
                     kind: kind.name, entity: id, name: "increment", payload: Array(#"{"by":1}"#.utf8), request: nil)
@@ -33,6 +33,26 @@ import Testing
             try cluster.pass(.seconds(8))
             #expect(try failures(cluster) == [], "with \(cluster.engines.count) nodes")
         }
+    }
+
+    @Test func `no route fails for a second while three nodes grow to twelve and back`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 4)
+        func runUntilSettled() throws {
+            var recent: [Set<String>] = []
+            let end = cluster.now + .seconds(60)
+            repeat {
+                try #require(cluster.now < end)
+                try cluster.pass(.milliseconds(250))
+                recent = recent.suffix(4) + [Set(try failures(cluster))]
+                try #require(recent.count < 5 || recent.reduce(recent[0]) { $0.intersection($1) }.isEmpty, "\(recent)")
+            } while !cluster.running.compactMap({ $0.clusterStatus() }).contains(where: { $0.unsettledReason == nil })
+            #expect(try failures(cluster) == [])
+        }
+        for _ in 4...12 { try cluster.join() }
+        try runUntilSettled()
+        for node in UInt32(4)...12 { try cluster.order(.remove(node: NodeID(node))) }
+        try runUntilSettled()
+        #expect(cluster.running.count == 3)
     }
 
     @Test func `a node whose new replica still waits for its copy forwards requests`() throws {

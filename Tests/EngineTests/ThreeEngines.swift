@@ -61,7 +61,7 @@ final class ThreeEngines {
         for engine in running { engine.peerDisconnected(NodeID(node)) }
     }
 
-    private var running: [Engine] { engines.filter { !dead.contains($0.node) } }
+    var running: [Engine] { engines.filter { !dead.contains($0.node) } }
 
     private var wall: WallTime { WallTime(milliseconds: now.nanoseconds / 1_000_000) }
 
@@ -101,6 +101,10 @@ final class ThreeEngines {
     private func flush(_ engine: Engine) throws -> Bool {
         var outputs = EngineOutputs()
         engine.flush(into: &outputs)
+        if outputs.fault?.reason == .removed {
+            kill(engine.node.rawValue)
+            return true
+        }
         try #require(outputs.fault == nil)
         for item in outputs.localResponses { responses[item.token] = item.response }
         let hasAnswered = performs(engine, outputs)
