@@ -114,6 +114,8 @@ public struct ClusterStatus: Codable, Sendable {
         public var commit: LogIndex?
         /// How many entries each member was behind at the owner's last report.
         public var behind: [Lag]
+        /// The owner that an operator chose; nil also from an older coordinator.
+        package var pinned: NodeID?
 
         package init(
             shard: String, group: GroupID, owner: NodeID? = nil, term: Term? = nil, voters: [NodeID],

@@ -32,7 +32,9 @@ final class Monitor: Sendable {
         // In a task of its own, as it waits for shards that may have no owner.
         async let measuring: Void = measureReaders(node)
         var logged: [Problem] = []
+        var isNameChecked = node.configuredName.isEmpty
         while (try? await Task.sleep(for: .seconds(1))) != nil {
+            if !isNameChecked { isNameChecked = await checkName(of: node) }
             let found = machineProblems(node) + readerProblems(on: node.id)
             let problems = try? await node.onLoop { core in
                 let files = Problem(.openFiles, nodes: [node.id], "node \(node.id) has reached its limit of open files")
@@ -46,6 +48,19 @@ final class Monitor: Sendable {
             logged = problems
         }
         await measuring
+    }
+
+    /// - Returns: false while the node's directory does not list it.
+    private func checkName(of node: Node) async -> Bool {
+        guard let name = try? await node.onLoop({ core in core.engine.directory?.member(node.id)?.name }) else {
+            return false
+        }
+        if name != node.configuredName {
+            node.logger.warning(
+                "--name is not used: a member keeps the name with which it joined",
+                metadata: ["name": "\(name)", "setting": "\(node.configuredName)"])
+        }
+        return true
     }
 
     private func log(_ problems: [Problem], after earlier: [Problem], to logger: Logger) {

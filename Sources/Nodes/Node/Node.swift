@@ -30,6 +30,7 @@ public final class Node: ClusterAccess, Service {
 
     /// The node's logger, for services that run beside it.
     public var logger: Logger { configuration.logger }
+    var configuredName: String { configuration.name }
 
     private let group: MultiThreadedEventLoopGroup
     private let loop: any EventLoop

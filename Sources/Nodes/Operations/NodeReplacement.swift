@@ -24,11 +24,17 @@ public struct NodeReplacement: Hashable, Sendable {
     public var node: UInt32
     /// Where the old files are now. Delete them once the new node works.
     public var setAside: String
+    /// The name that the cluster chose for the new node.
+    package var newName = ""
+    /// The shards that were pinned to the old node, and are pinned to the new one; nil if an older coordinator did not
+    /// tell.
+    package var pinned: [String]?
 
     /// Sets the folder's files aside, has a new node join on it, and waits until its peers have filled it.
     ///
     /// Nothing is changed unless the peers can do without the old node: of each of its shards a majority must be up
-    /// without it. On return the new node has stopped, and is started as the old one was.
+    /// without it. On return the new node has stopped, and is started as the old one was. It has the old one's pinned
+    /// shards, but another number and name.
     /// - Parameters:
     ///   - configuration: with which the node is started, and at least one seed. The node must not run.
     ///   - old: the old node's number or name, if its journal is unreadable.
@@ -56,7 +62,7 @@ public struct NodeReplacement: Hashable, Sendable {
         // The name is in use until the old node is removed; until then the cluster chooses one.
         configuration.name = ""
         let folder = try JournalFolder(locking: configuration.dataDirectory)
-        let member = try await MemberLookup.find(folder.identity(), named: old, by: configuration)
+        let (member, status) = try await MemberLookup.find(folder.identity(), named: old, by: configuration)
         let aside = try SetAside(folder, stamp: stamp())
         setAside(aside.location)
         let node: Node
@@ -67,21 +73,25 @@ public struct NodeReplacement: Hashable, Sendable {
             try aside.putBack()
             throw error
         }
+        let pinned = status.shards.filter { $0.pinned == member.id }
+        let newName: String
         do {
-            try await fill(node, replacing: member, timeout, progress)
+            newName = try await fill(node, replacing: member, pins: pinned.map(\.group), timeout, progress)
         } catch {
             await node.stop()
             throw error
         }
         await node.stop()
         return NodeReplacement(
-            replaced: member.id.rawValue, name: member.name, node: node.id.rawValue, setAside: aside.location)
+            replaced: member.id.rawValue, name: member.name, node: node.id.rawValue, setAside: aside.location,
+            newName: newName, pinned: status.silenceMax == nil ? nil : pinned.map(\.shard))
     }
 
-    /// Removes the old member, and waits until the new node has its replicas.
+    /// Removes the old member, waits until the new node has its replicas, and returns its name.
     private static func fill(
-        _ node: Node, replacing old: Member, _ timeout: Duration, _ progress: OperationProgress
-    ) async throws {
+        _ node: Node, replacing old: Member, pins: [GroupID], _ timeout: Duration, _ progress: OperationProgress
+    ) async throws -> String {
+        var pins = pins
         let clock = ContinuousClock()
         let end = clock.now + timeout
         do throws(Failure) {
@@ -95,7 +105,11 @@ public struct NodeReplacement: Hashable, Sendable {
         while clock.now < end {
             if let status = try? await node.status(timeout: .seconds(2)) {
                 let isGone = status.members.first { $0.node == old.id }.map { $0.status == .removed } ?? true
-                if isGone, status.isSettled { return }
+                if isGone, status.isSettled {
+                    guard let group = pins.last else { return status.members.first { $0.node == node.id }?.name ?? "" }
+                    // Only now, as a pin may displace a replica that the shard needed until the old node was replaced.
+                    if (try? await node.change(.move(group: group, node: node.id))) != nil { pins.removeLast() }
+                }
                 let complete = status.shards.count {
                     $0.owner != nil && $0.voters == $0.wanted && !$0.voters.contains(old.id)
                 }
@@ -106,7 +120,8 @@ public struct NodeReplacement: Hashable, Sendable {
         throw OperationFailure(
             .outcomeUnknown, "unfinished",
             "node \(node.id) has replaced node \(old.id), but does not have all its replicas yet. Start it as "
-                + "before to continue; `holdfast cluster shards` shows the progress.")
+                + "before to continue; `holdfast cluster shards` shows the progress."
+                + (pins.isEmpty ? "" : " Shards that were pinned to the old node must be pinned again."))
     }
 
     /// `20260301T120000Z`
@@ -124,7 +139,7 @@ private enum MemberLookup {
     ///   - identity: the journal's, if it can be read.
     ///   - name: the node's number or name, if the journal cannot be read.
     static func find(_ identity: FileIdentity?, named name: String?, by configuration: NodeConfiguration) async throws
-        -> Member
+        -> (Member, ClusterStatus)
     {
         let data = configuration.dataDirectory
         let cluster: Cluster
@@ -147,8 +162,7 @@ private enum MemberLookup {
                         + "\(map.cluster). Nothing was changed.")
             }
             let member = try member(identity, named: name, address: address, in: data, map)
-            try await check(member, in: data, cluster)
-            return member
+            return (member, try await check(member, in: data, cluster))
         }
     }
 
@@ -170,7 +184,7 @@ private enum MemberLookup {
     }
 
     /// Refuses if a shard would lose its majority, or if the node runs.
-    private static func check(_ member: Member, in data: String, _ cluster: Cluster) async throws {
+    private static func check(_ member: Member, in data: String, _ cluster: Cluster) async throws -> ClusterStatus {
         let clock = ContinuousClock()
         let end = clock.now + timeLimit
         var status = try await status(of: cluster)
@@ -201,6 +215,7 @@ private enum MemberLookup {
                     + "it. \(data) was left as it is. Start the other nodes first; if they are lost as well, run "
                     + "`holdfast cluster recover`.")
         }
+        return status
     }
 
     private static func status(of cluster: Cluster) async throws -> ClusterStatus {

@@ -308,6 +308,7 @@ extension Engine {
                     term: state?.report.term, voters: state?.report.voters ?? record.reported.voters,
                     learners: state?.report.learners ?? record.reported.learners, wanted: record.replicas,
                     copies: copies[record.kind] ?? 0, commit: state?.report.commit, behind: state?.behind ?? []))
+            shards[shards.count - 1].pinned = record.pinnedLeader
         }
         let own = self.state(of: replica)
         shards.insert(

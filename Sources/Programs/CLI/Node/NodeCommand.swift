@@ -123,16 +123,21 @@ struct NodeRepair: AsyncParsableCommand {
                 StandardOutput.flush()
             },
             bar.show)
+        let pins =
+            done.pinned.map { $0.isEmpty ? "" : " It has the pinned shards: \($0.joined(separator: ", "))." }
+            ?? " Shards that were pinned to the old node must be pinned again."
         output.show(
-            Replaced(replaced: done.replaced, node: done.node, setAside: done.setAside),
+            Replaced(replaced: done.replaced, node: done.node, name: done.newName, setAside: done.setAside),
             text:
                 "node \(done.node) has replaced node \(done.replaced) (\(done.name)) and has all its replicas",
+            "It is named \(done.newName); --name does not change that." + pins,
             "Start it as before. Once it works, \(done.setAside) may be deleted.")
     }
 
     private struct Replaced: Encodable {
         var replaced: UInt32
         var node: UInt32
+        var name: String
         var setAside: String
     }
 }

@@ -1,0 +1,33 @@
+import Foundation
+import HoldfastDirectory
+import HoldfastEntities
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+import Testing
+
+@Suite(.timeLimit(.minutes(2)))
+struct NodeReplacementTests {
+    @Test func `a repair moves the old node's pins to the new one, and returns its name`() async throws {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        func configuration(_ name: String, seeds: [String]) -> NodeConfiguration {
+            var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
+            (configuration.listenAddress, configuration.seeds, configuration.name) = ("127.0.0.1:0", seeds, name)
+            return configuration
+        }
+        let one = try await Node.start(configuration("one", seeds: []), kinds: [Counter.self])
+        _ = try await one.entities(Counter.self, shards: 2)
+        let two = try await Node.start(configuration("two", seeds: [one.address]), kinds: [Counter.self])
+        let three = try await Node.start(configuration("three", seeds: [one.address]), kinds: [Counter.self])
+        try await one.waitUntilSettled(members: 3)
+        _ = try await one.change(.move(group: one.clusterMap().group("counter/1"), node: three.id))
+        await three.stop()
+
+        let done = try await NodeReplacement.run(configuration("three", seeds: [one.address]), kinds: [Counter.self])
+        #expect(done.newName == "node-4" && done.pinned == ["counter/1"])
+        #expect(try await one.status().shards.compactMap(\.pinned) == [NodeID(4)])
+        for node in [two, one] { await node.stop() }
+    }
+}
