@@ -46,7 +46,8 @@ import Testing
         var events: [NodeID: String] = [:]
         var owner: Engine { cluster.engines.first { $0.replica(group)?.servingTerm != nil }! }
         var isQuarantined: Bool { owner.replica(group)!.shard!.quarantines == [id] }
-        var follower: NodeID { cluster.engines.first { $0 !== owner }!.node }
+        /// Not node 1, which all requests go through.
+        var follower: NodeID { cluster.engines.last { $0 !== owner }!.node }
 
         init(_ runtime: KindRuntime, events count: Int = 2, version: UInt32 = FormatVersion.newest) throws {
             (cluster, kind) = (try ThreeEngines(runtime, shards: 1, version: version), runtime.name)
