@@ -173,6 +173,8 @@ import Testing
                 $0.checkpoint(group1, at: point, state)
             })
         file.kill()
+        // Each run begins without the lock file's notes, so that all make the same calls.
+        LocalFileSystem().remove(folder.path + "/lock")
         return (disk, log, history)
     }
 

@@ -21,7 +21,8 @@ import Testing
         var log = LogMaker()
         var history: [Entry] = []
         for round in 0..<40 {
-            let entries = log.increments(3)
+            // Enough rows in the database that many flips miss the pages of its empty tables.
+            let entries = log.increments(round <= 12 ? 24 : 3)
             history += entries
             try file.write(
                 batch {

@@ -121,6 +121,8 @@ import Testing
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)
         try Change.databaseEmptied.make(folder)
+        // Recovery has read the page that this step needs.
+        file.connection.forgetPages()
         #expect(journalError { _ = try file.reclaim() } != nil)
         #expect(file.failure != nil)
         try? file.close()
