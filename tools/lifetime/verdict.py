@@ -92,7 +92,11 @@ class Judge:
             seconds = 0 if claim in self._ignored else seconds / 4
         limit = time.monotonic() + seconds
         pause = 0.05
-        while (found := problem()) and time.monotonic() < limit:
+        # The last look begins after the limit, however long a look takes.
+        while True:
+            is_last = time.monotonic() >= limit
+            if not (found := problem()) or is_last:
+                break
             time.sleep(pause)
             pause = min(pause * 1.5, 1)
         self.expect(claim, not found, found or "")
