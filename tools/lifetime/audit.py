@@ -8,6 +8,7 @@ from . import books, claims
 from .cluster import Node, query
 from .descriptions import DESCRIPTIONS, difference
 from .life import Life, Moment
+from .workers import Worker
 
 # What a journal may have beyond its entries, states and keys: tables, indexes, and rows that are deleted in bulk.
 DISK_ALLOWANCE_BYTES = 24 << 20
@@ -45,13 +46,23 @@ def audit_followers(life: Life) -> None:
     for description in life.dice.sample(DESCRIPTIONS, 2):
         life.judge.eventually("descriptions-agree", functools.partial(difference, life, description))
     for worker in life.workers:
-        life.judge.eventually("consumers", functools.partial(books.worker, life, worker))
+        _await_worker(life, worker)
     life.judge.eventually("receipts", lambda: books.receipts(life))
     life.judge.eventually("read-models", lambda: books.read_models(life))
     claims.erased_ids_are_gone(life)
     claims.memory_is_bounded(life)
     for node in life.cluster.nodes:
         life.judge.eventually("sizes", functools.partial(_disk_excess, life, node))
+
+
+def _await_worker(life: Life, worker: Worker) -> None:
+    """One that is slow gets all the time it needs; one that is stuck does not."""
+    seen, since = 0, time.monotonic()
+    while (problem := books.worker(life, worker)) and time.monotonic() < since + life.judge.patience:
+        time.sleep(0.2)
+        if (now_seen := len(worker.seen())) > seen:
+            seen, since = now_seen, time.monotonic()
+    life.judge.expect("consumers", not problem, problem or "")
 
 
 def _disk_excess(life: Life, node: Node) -> str | None:

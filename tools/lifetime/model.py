@@ -197,6 +197,12 @@ class Model:
         payments = [each for each in self.all_commands() if each.name == "pay" and each.outcome is Outcome.DONE]
         return [payment for payment in payments if payment.cents not in self.receipts_waived]
 
+    def waive_receipts_erased_since(self, time: float) -> None:
+        """For a time in which receipts were parked: an erasure deletes those instead of waiting for them."""
+        for payment in self.receipts_due():
+            if any(erasure.answered > time for erasure in self.erasures.get(payment.entity, [])):
+                self.receipts_waived.add(payment.cents)
+
     def payments_ever(self) -> set[int]:
         """The amounts for which a receipt may have been sent."""
         possible = (Outcome.DONE, Outcome.UNKNOWN)

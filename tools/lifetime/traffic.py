@@ -131,6 +131,7 @@ VISITS: dict[Callable[[Life, random.Random], None], int] = {payments: 3, guests:
 
 
 def keep_visiting(life: Life, visit: Callable[[Life, random.Random], None], seed: int) -> None:
-    dice, crowd = random.Random(seed), life.crowd
-    while not crowd.is_over.wait(dice.uniform(0, 0.12)):
+    """Ever less often, so that a slow machine does not get more work because its steps take longer."""
+    dice, crowd, began = random.Random(seed), life.crowd, time.monotonic()
+    while not crowd.is_over.wait(dice.uniform(0, max(0.12, (time.monotonic() - began - 2) / 5))):
         visit(life, dice)

@@ -95,7 +95,7 @@ def park_and_drop_effects(life: Life) -> None:
     """The receiver gives up on receipts for a while. The operator drops one, and retries the others."""
     if life.is_paused:
         pause_or_resume_effects(life)
-    life.are_receipts_held = True
+    life.are_receipts_held, began = True, time.monotonic()
     life.crowd.await_trouble()
     life.judge.note("# The webhook's receiver answers 410.")
     life.receiver.statuses = [GONE]
@@ -119,5 +119,6 @@ def park_and_drop_effects(life: Life) -> None:
 
     retry()
     life.crowd.end()
+    life.model.waive_receipts_erased_since(began)
     life.judge.eventually("receipts", retry)
     life.are_receipts_held = False
