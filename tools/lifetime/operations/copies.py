@@ -127,10 +127,7 @@ def _go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_p
     cluster.nodes = [node]
     cluster.start(node)
     cluster.await_ready(node)
-    life.is_paused = was_paused
-    if "paus" in text:
-        life.is_paused = cluster.get("/v1/effects")["handlers"][0]["paused"]
-    life.are_receipts_held = life.is_paused
+    life.is_paused = life.are_receipts_held = was_paused
     if "--name" in text:
         node.is_named = False
     cluster.operate("timers release")
@@ -160,7 +157,7 @@ def restore(life: Life) -> None:
         words += ["--erasures", "erasures.json"]
         erased = _erased_between(life, cut, None)
     said = _make(life, node, "journal restore", words)
-    is_silent = backup.has_pins and "pin" not in said.output + said.errors
+    is_silent = backup.has_pins and "No longer pinned" not in said.output + said.errors
     life.judge.expect("operator-choices", not is_silent, f"the nodes that shards were pinned to are gone, and {said}")
     _go_on_with(life, node, cut, erased, was_paused=was_paused, said=said)
 
@@ -201,7 +198,7 @@ def export_and_import(life: Life) -> None:
     is_of_backup = life.dice.random() < 0.5
     if is_of_backup:
         back_up(life)
-    cut = _rest(life).cut
+    cut, was_paused = _rest(life).cut, life.is_paused
     if not is_of_backup and (source := _whole_node(life)):
         words = ["--data", source.folder]
     else:
@@ -211,5 +208,4 @@ def export_and_import(life: Life) -> None:
     path, node = f"export{life.customers.number()}.jsonl", life.cluster.new_node()
     life.cluster.operate_on_files("journal export", *words, "--to", path, is_done=exists(path))
     said = _make(life, node, "journal import", ["--from", path])
-    # An export has the shards, and nothing of the directory.
-    _go_on_with(life, node, cut, [], was_paused=False, said=said)
+    _go_on_with(life, node, cut, [], was_paused=was_paused, said=said)

@@ -120,7 +120,7 @@ def repair(life: Life, node: Node) -> None:
     is_interrupted = life.cluster.commands_killed > killed
     if "--name" in text or is_interrupted:
         node.is_named = False
-    if "pin" in text or is_interrupted:
+    if "must be pinned again" in text or is_interrupted:
         _forget_pins(life, node)
     if is_interrupted:
         # The first attempt may have joined without removing its predecessor.
