@@ -90,6 +90,7 @@ import Testing
         #expect(
             try folder.rows("SELECT version, name FROM migrations") == [
                 "1|journal", "2|promises", "3|starts", "4|details", "5|versions", "6|schedules", "7|work",
+                "8|erasures",
             ])
         try file.close()
     }
@@ -149,7 +150,7 @@ import Testing
         let folder = Folder()
         try JournalFile.opened(folder).0.close()
         try folder.sql("PRAGMA user_version = 9")
-        try expectRefusal(.newerVersion, folder, saying: "schema version 9; this binary knows versions up to 7")
+        try expectRefusal(.newerVersion, folder, saying: "schema version 9; this binary knows versions up to 8")
     }
 
     @Test func `a newer version that only stands in the WAL is refused as well`() throws {
