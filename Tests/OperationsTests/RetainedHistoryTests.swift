@@ -84,6 +84,7 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let node = try await start("one", retaining: 5)
         let counters = try await node.entities(Counter.self, shards: 1)
+        try await counters["c"].send(Counter.Increment(by: 1))
         let load = Task { while !Task.isCancelled { _ = try? await counters["c"].send(Counter.Increment(by: 1)) } }
         defer { load.cancel() }
         while try shard("one/journal.db").firstIndex == LogIndex(1) { try await Task.sleep(for: .milliseconds(20)) }
