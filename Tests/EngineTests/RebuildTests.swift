@@ -81,7 +81,9 @@ import Testing
                 if let stored = states[node] { _ = page.add(EntityRow(entity: id, stored: stored)) }
                 engine.readEnded(read.token, .document(page.encoded()))
             }
-            return !outputs.loads.isEmpty || !outputs.reads.isEmpty
+            // After a peer fell silent, loads are tried in a forked copy first.
+            for run in outputs.trials { engine.tried(run, .survived) }
+            return !outputs.loads.isEmpty || !outputs.reads.isEmpty || !outputs.trials.isEmpty
         }
 
         func rebuild(on node: NodeID) throws -> RebuildReport {
