@@ -16,13 +16,15 @@ import Testing
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 
-    private func start(_ name: String, retaining count: Int?, format: UInt32 = FormatVersion.newest) async throws
+    private func start(
+        _ name: String, retaining count: Int?, format: UInt32 = FormatVersion.newest, seeds: [String] = []
+    ) async throws
         -> Node
     {
         var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
         configuration.listenAddress = "127.0.0.1:0"
         (configuration.engine.checkpointEntries, configuration.engine.retainedEntries) = (20, count)
-        configuration.engine.unreadEntriesMax = 0
+        (configuration.engine.unreadEntriesMax, configuration.seeds) = (0, seeds)
         configuration.engine.formats = FormatVersion.oldest...format
         let node = try await Node.start(configuration, kinds: [Counter.self])
         try await node.waitUntilReady()
@@ -107,6 +109,27 @@ import Testing
         }
         load.cancel()
         await node.stop()
+    }
+
+    @Test func `a backup is taken from the replica that keeps the most`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let one = try await start("one", retaining: 100)
+        let counters = try await one.entities(Counter.self, shards: 1)
+        var nodes = [one]
+        for name in ["two", "three"] { nodes.append(try await start(name, retaining: 0, seeds: [one.address])) }
+        try await one.waitFor(members: 3)
+        while try await one.status().shards.contains(where: { $0.voters.count < 3 }) {
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        for _ in 0..<150 { try await counters["c"].send(Counter.Increment(by: 1)) }
+        while try ["two", "three"].contains(where: { try shard("\($0)/journal.db").firstIndex < LogIndex(100) }) {
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        let cluster = try await Cluster.connect(to: [one.address])
+        try await Backups.take(of: cluster, to: "\(folder)/backup")
+        await cluster.close()
+        for node in nodes { await node.stop() }
+        #expect(try reading("backup/shards.db") { try $0.verify() }.shardEntries >= 100)
     }
 
     @Test func `an id that was erased and used again is imported`() async throws {

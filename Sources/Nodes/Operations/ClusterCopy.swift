@@ -176,7 +176,8 @@ struct TrimmingPause {
     }
 }
 
-/// Copies every shard's log up to a consistent cut into one journal, from any healthy replicas; the owners come last.
+/// Copies every shard's log up to a consistent cut into one journal, from the healthy replicas with the most history;
+/// among equals the owners come last.
 ///
 /// A replica has only its newest checkpoint, which a trimmed log needs and which must not be after the cut. So
 /// `copyCheckpoints` comes before the cut, and `copyLogs` after it.
@@ -188,6 +189,8 @@ struct ClusterCopy {
     private let copiesStates: Bool
     /// The logs that `copyCheckpoints` has begun.
     private var begun: [GroupID: Log] = [:]
+    /// The replica of each group that has the most history.
+    private var sources: [GroupID: NodeID] = [:]
     /// Entries that are copied or trimmed, and all that are known.
     private var (entries, total): (Int64, Int64) = (0, 0)
     /// The cluster has had writes since the copy began.
@@ -230,13 +233,23 @@ struct ClusterCopy {
         for shard in status.shards {
             var log = Log(shard.shard, shard.group, voters: shard.voters)
             let nodes = shard.voters.filter { $0 != shard.owner } + shard.voters.filter { $0 == shard.owner }
-            for node in nodes where !silent.contains(node) {
-                do {
+            var replicas: [(node: NodeID, first: LogIndex)] = []
+            for node in nodes where !silent.contains(node) && replicas.last?.first != LogIndex(1) {
+                do throws(Failure) {
                     let replica = try await cluster.replicaStatus(of: shard.group, on: node, timeout: .seconds(2))
-                    if replica.first > log.next { try await copyStart(of: &log, from: node, through: nil) }
+                    replicas.append((node, replica.first))
+                } catch {
+                    if [.timedOut, .unavailable].contains(error.code) { silent.insert(node) }
+                }
+            }
+            // Nodes may retain different amounts, and release 0.3 gives a new replica no history.
+            for replica in replicas.sorted(by: { $0.first < $1.first }) {
+                do {
+                    if replica.first > log.next { try await copyStart(of: &log, from: replica.node, through: nil) }
+                    sources[shard.group] = replica.node
                     break
-                } catch let failure as Failure {
-                    if [.timedOut, .unavailable].contains(failure.code) { silent.insert(node) }
+                } catch is Failure {
+                    continue
                 }
             }
             // Its batch is empty once the group is in the file.
@@ -267,6 +280,8 @@ struct ClusterCopy {
         async throws
     {
         var log = log
+        let source = sources[log.group]
+        let nodes = nodes.filter { $0 == source } + nodes.filter { $0 != source }
         var states: WholeCheckpoint?
         for node in nodes where copiesStates && log.group != .directory && !log.isTrimmed && states == nil {
             states = try? await checkpoint(of: log.group, on: node, through: end)
