@@ -69,6 +69,27 @@ struct GroupOrderTests {
         )
     }
 
+    /// An owner ignores such an order, so it would take the place of other shards' transfers for ever.
+    @Test("Shards of a kind that no node runs do not hold up the transfers of others")
+    func unservedKind() throws {
+        var directory = try DirectoryState.cluster(3)
+        for kind in ["gone", "used"] { try directory.perform(.registerKind(name: kind, shards: 30, replication: nil)) }
+        let members = nodes(1, 2, 3)
+        func led(_ group: GroupID, _ index: LogIndex) -> GroupReport {
+            GroupReport(
+                group: group, leader: NodeID(1), term: Term(1), configurationIndex: index, isSettled: true,
+                voters: members, learners: [], caughtUp: members)
+        }
+        let report = ClusterReport(
+            nodes: members.map { NodeHealth(node: $0, silence: .zero, reachableFor: .seconds(600), kinds: ["used"]) },
+            groups: [led(.directory, .zero)] + directory.shards.map { led($0.group, $0.reported.index) })
+        let transferred = plan(directory, report, settings: PlanSettings()).compactMap { step -> String? in
+            guard case .order(let order) = step, case .transfer = order.action else { return nil }
+            return directory.shard(order.group)?.kind
+        }
+        #expect(Set(transferred) == ["used"])
+    }
+
     @Test("Leadership goes to a voter that is alive and caught up")
     func transfer() {
         #expect(validity(.transfer(to: NodeID(2))) == .obey)

@@ -56,9 +56,10 @@ extension Planner {
     private func candidate(_ group: GroupReport, _ shard: ShardRecord) -> Candidate? {
         let wanted = shard.replicas
         if group.voters == wanted, group.learners.isEmpty {
-            guard let preferred = shard.preferredLeader, preferred != group.leader, view(preferred).isSteady else {
-                return nil
-            }
+            // An owner ignores a transfer to a node without the kind, which would then use up `transfersMax` for ever.
+            guard let preferred = shard.preferredLeader, preferred != group.leader, view(preferred).isSteady,
+                view(preferred).runs(shard.kind)
+            else { return nil }
             return order(group, .transfer(to: preferred)).map { Candidate(urgency: 0, order: $0) }
         }
         let good = group.voters.count { $0 == group.leader || (isAlive($0) && group.caughtUp.contains($0)) }
