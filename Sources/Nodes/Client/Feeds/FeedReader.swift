@@ -154,7 +154,8 @@ extension KindQuestions {
             throw FeedError(Self.positionGone, oldest: oldest)
         }
         if let problem, batch.events.isEmpty { throw FeedError(problem) }
-        batch.hasMore = batch.hasMore || !asked.isEmpty
+        // The next page has the events of a shard that failed, or its error.
+        batch.hasMore = batch.hasMore || !asked.isEmpty || problem != nil
         batch.position.turn = next ?? asked.first ?? start.turn
         return batch
     }
