@@ -54,15 +54,27 @@ import Testing
         #expect(logs.questions == 2)
         for _ in 1..<30_000 { _ = try await changes.next() }
     }
+
+    @Test func `a page without a shard that failed is not the last`() async throws {
+        let questions = try await MadeUpLogs(events: [2, 2], inEntriesOf: 1, failing: 1).questions(about: Counter.kind)
+        let page = try await questions.feed(.oldest, limit: 100, isFresh: true)
+        #expect(page.events.count == 2 && page.hasMore)
+        await #expect(throws: FeedError.self) {
+            _ = try await questions.feed(.after(page.position), limit: 100, isFresh: true)
+        }
+    }
 }
 
 /// Answers with events of generated logs.
 private final class MadeUpLogs: ClusterAccess {
     private let logs: [[Entry]]
     private let asked = Mutex(0)
+    /// A shard without an owner.
+    private let failing: UInt32?
 
     /// - Parameter events: how many each shard has; each event belongs to another entity.
-    init(events: [Int], inEntriesOf size: Int) {
+    init(events: [Int], inEntriesOf size: Int, failing: UInt32? = nil) {
+        self.failing = failing
         logs = events.map { count in
             stride(from: 0, to: count, by: size).map { first in
                 let record = EntryRecord(
@@ -95,6 +107,7 @@ private final class MadeUpLogs: ClusterAccess {
             return .document((try? JSON.encode(map)) ?? [])
         }
         asked.withLock { $0 += 1 }
+        if question.shard == failing { return .failed(.noOwner) }
         let log = logs[Int(question.shard)]
         var cursor = LogCursor(index: .zero, term: .zero)
         if case .after(let start) = selection.start { cursor = start }

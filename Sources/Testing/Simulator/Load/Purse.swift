@@ -101,9 +101,11 @@ struct Purse<Code: PurseCode>: Entity {
 
         func decide(_ purse: Purse, in context: Context) throws(No) -> Decision<Event, Int64> {
             guard to != context.id, cents <= purse.cents else { throw No() }
+            // Not the id itself, which must be in no entry once its entity is erased.
+            let sender = String(context.id.reversed())
             return Decision(.gave(cents, to: to), reply: purse.cents - cents)
                 .tell(
-                    Purse.self, to, Take(cents: cents, from: context.id, at: context.revision),
+                    Purse.self, to, Take(cents: cents, from: sender, at: context.revision),
                     replied: Given(), refused: Refund())
         }
     }
