@@ -69,7 +69,7 @@ struct GroupOrderTests {
         )
     }
 
-    /// An owner ignores such an order, so it would take the place of other shards' transfers for ever.
+    /// An owner ignores such an order, so it would take the place of other shards' transfers forever.
     @Test("Shards of a kind that no node runs do not hold up the transfers of others")
     func unservedKind() throws {
         var directory = try DirectoryState.cluster(3)

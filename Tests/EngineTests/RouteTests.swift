@@ -11,11 +11,12 @@ import Testing
 /// Any node answers for any entity, wherever replicas have moved.
 @Suite struct RouteTests {
     /// Sends a command for each shard through each node, and returns those that were not committed at once.
-    private func failures(_ cluster: ThreeEngines) throws -> [String] {
+    /// - Parameter joining: nodes that get no commands yet.
+    private func failures(_ cluster: ThreeEngines, except joining: Set<NodeID> = []) throws -> [String] {
         let kind = try #require(cluster.engines[0].directory?.kinds.first)
         let ids = Dictionary((0..<200).map { Array("c\($0)".utf8) }.map { (kind.shard(of: $0), $0) }) { $1 }
         var asked: [(token: UInt64, route: String)] = []
-        for engine in cluster.running {
+        for engine in cluster.running where !joining.contains(engine.node) {
             for (shard, id) in ids.sorted(by: { $0.key < $1.key }) {
                 let command = EntityCommand(
                     kind: kind.name, entity: id, name: "increment", payload: Array(#"{"by":1}"#.utf8), request: nil)
@@ -39,11 +40,14 @@ import Testing
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 4)
         func runUntilSettled() throws {
             var recent: [Set<String>] = []
+            // New nodes get the directory one after the other, and are not ready before that.
+            var joining = Set(cluster.running.filter { !$0.isReady }.map(\.node))
             let end = cluster.now + .seconds(60)
             repeat {
                 try #require(cluster.now < end)
                 try cluster.pass(.milliseconds(250))
-                recent = recent.suffix(4) + [Set(try failures(cluster))]
+                joining.subtract(cluster.running.filter(\.isReady).map(\.node))
+                recent = recent.suffix(4) + [Set(try failures(cluster, except: joining))]
                 try #require(recent.count < 5 || recent.reduce(recent[0]) { $0.intersection($1) }.isEmpty, "\(recent)")
             } while !cluster.running.compactMap({ $0.clusterStatus() }).contains(where: { $0.unsettledReason == nil })
             #expect(try failures(cluster) == [])

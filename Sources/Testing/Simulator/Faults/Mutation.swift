@@ -66,7 +66,7 @@ public struct Mutation: Sendable {
             "keep-divergent-tail", .keepDivergentTail, 48, "entries that conflict with the leader's log are truncated"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are accepted only if the previous one matches"),
-        Mutation("change-two-members", .changeTwoMembers, 108, "one member at a time"),
+        Mutation("change-two-members", .changeTwoMembers, 551, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
@@ -83,14 +83,14 @@ public struct Mutation: Sendable {
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint has the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 33, "a checkpoint has the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint has the request keys and their replies"),
         Mutation(
             "execute-expired-session", .executeExpiredSession, 5, "a forgotten session is never treated as a new one"),
         Mutation("tell-uncommitted", .showUncommitted, 3, "nothing uncommitted is shown to anyone"),
         Mutation("decide-retry-again", .decideRetryAgain, 4, "a retry waits for its original"),
-        Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
+        Mutation("accept-other-payload", .acceptOtherPayload, 1, "a request id with another payload is refused"),
         Mutation("keep-lost-proposals", .keepLostProposals, 95, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
         Mutation("accept-any-epoch", .acceptAnyEpoch, 21, "a session's epoch comes from its shard"),
@@ -149,7 +149,7 @@ public struct Mutation: Sendable {
     private static let zones: [Mutation] = [
         Mutation("ignore-zones", .ignoreZones, 27, "a shard's replicas are in different zones", faults: [.zones]),
         Mutation(
-            "ignore-zones-of-voters", .ignoreZonesOfVoters, 16, "no zone has most of the directory's voters",
+            "ignore-zones-of-voters", .ignoreZonesOfVoters, 38, "no zone has most of the directory's voters",
             faults: [.zones]),
         Mutation(
             "ignore-preferred-zone", .ignorePreferredZone, 9, "owners are in the preferred zone", faults: [.zones]),
@@ -166,7 +166,7 @@ public struct Mutation: Sendable {
             faults: [.recovery]),
         Mutation("keep-any-log", .keepAnyLog, 12, "a recovery keeps the best remaining log", faults: [.recovery]),
         Mutation(
-            "take-over-before-durable", .takeOverBeforeDurable, 44,
+            "take-over-before-durable", .takeOverBeforeDurable, 253,
             "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
         Mutation(
             "campaign-while-frozen", .campaignWhileFrozen, 468, "a frozen replica does not campaign",
@@ -206,18 +206,18 @@ public struct Mutation: Sendable {
             "acknowledge-early", .acknowledgeEarly, 38,
             "a receiver keeps its answer until the sender has completed the message", load: .purses),
         Mutation(
-            "send-all-at-once", .sendAllAtOnce, 69, "messages of one entity to another arrive in order",
+            "send-all-at-once", .sendAllAtOnce, 6, "messages of one entity to another arrive in order",
             load: .purses),
         Mutation(
-            "use-foreign-state", .useForeignState, 11, "a state that other code has made is not used", load: .purses),
+            "use-foreign-state", .useForeignState, 8, "a state that other code has made is not used", load: .purses),
         Mutation(
             "serve-any-version", .serveAnyVersion, 5, "one version of a kind's code serves a shard at a time",
             load: .purses),
         Mutation(
-            "trust-states", .trustStates, 2, "replicas with different states are found and repaired",
+            "trust-states", .trustStates, 5, "replicas with different states are found and repaired",
             faults: [.wrongState], load: .purses),
         Mutation(
-            "forget-rebuilt-states", .forgetRebuiltStates, 2, "a rebuilt state gets into the next checkpoint",
+            "forget-rebuilt-states", .forgetRebuiltStates, 24, "a rebuilt state gets into the next checkpoint",
             faults: [.wrongState], load: .purses),
         Mutation(
             "decide-behind-activation", .decideBehindActivation, 56,
@@ -235,6 +235,6 @@ public struct Mutation: Sendable {
             faults: [.writeError, .crashAll]),
         Mutation("skip-checksums", .skipChecksums, 57, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is refused", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 213, "an old copy of a journal is refused", faults: [.oldImage]),
     ]
 }
