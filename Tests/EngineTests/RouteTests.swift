@@ -38,6 +38,11 @@ import Testing
 
     @Test func `no route fails for a second while three nodes grow to twelve and back`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 4)
+        // A command that a node had when it ended is next tried in a forked copy.
+        cluster.performs = { engine, outputs in
+            for run in outputs.trials { engine.tried(run, .survived) }
+            return !outputs.trials.isEmpty
+        }
         func runUntilSettled() throws {
             var recent: [Set<String>] = []
             // New nodes get the directory one after the other, and are not ready before that.
