@@ -56,7 +56,7 @@ extension Planner {
     private func candidate(_ group: GroupReport, _ shard: ShardRecord) -> Candidate? {
         let wanted = shard.replicas
         if group.voters == wanted, group.learners.isEmpty {
-            // An owner ignores a transfer to a node without the kind, which would then use up `transfersMax` for ever.
+            // An owner ignores a transfer to a node without the kind, which would then use up `transfersMax` forever.
             guard let preferred = shard.preferredLeader, preferred != group.leader, view(preferred).isSteady,
                 view(preferred).runs(shard.kind)
             else { return nil }
