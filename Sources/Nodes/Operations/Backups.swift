@@ -19,7 +19,7 @@ public enum Backups {
     /// Copies all shards of a running cluster, as of one moment, into a new folder, and verifies the copy.
     ///
     /// All shards pause commands for some milliseconds. What was answered before that is in the backup, what was sent
-    /// after it is not.
+    /// after it is not. If an entity is erased during the copy, the backup moves on to a later pause.
     /// - Parameters:
     ///   - folder: must not exist. On return it is complete and durable; after an error it does not exist.
     ///   - timeout: how long to try to pause the shards.
@@ -37,8 +37,11 @@ public enum Backups {
         }
     }
 
+    /// Each further cut copies only what is new, so the second is nearly always the last.
+    private static let cutsMax = 20
+
     /// Like `take`, but the caller creates and removes the folder.
-    /// - Parameter released: called once the shards accept commands again.
+    /// - Parameter released: called after each pause, once the shards accept commands again.
     package static func copy(
         _ cluster: Cluster, into folder: String, within limit: Duration, withStates: Bool = false,
         released: () -> Void = {}, copying: @escaping OperationProgress,
@@ -51,11 +54,17 @@ public enum Backups {
             (cut, time) = try await TrimmingPause.of(cluster, status) {
                 var copy = ClusterCopy(of: cluster, to: file, copiesStates: withStates, progress: copying)
                 try await copy.copyCheckpoints(status)
-                let cut = try await ConsistentCut.take(of: cluster, within: limit)
-                released()
-                let time = ISO8601DateFormatter().string(from: Date())
-                try await copy.copyLogs(through: cut)
-                return (cut, time)
+                for _ in 1...cutsMax {
+                    let cut = try await ConsistentCut.take(of: cluster, within: limit)
+                    released()
+                    let time = ISO8601DateFormatter().string(from: Date())
+                    try await copy.copyLogs(through: cut)
+                    if !copy.needsLaterCut { return (cut, time) }
+                }
+                throw OperationFailure(
+                    .unavailable, "no-cut",
+                    "entities were erased faster than their entries could be copied. Nothing was made; try again "
+                        + "when fewer are being erased.")
             }
             try file.close()
         } catch {

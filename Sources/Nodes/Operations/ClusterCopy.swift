@@ -187,7 +187,7 @@ struct ClusterCopy {
     private let progress: OperationProgress
     /// Also copies the checkpoint of each shard that is not trimmed, unless it is newer than the cut.
     private let copiesStates: Bool
-    /// The logs that `copyCheckpoints` has begun.
+    /// The logs that `copyCheckpoints` has begun, or that are copied up to an earlier cut.
     private var begun: [GroupID: Log] = [:]
     /// The replica of each group that has the most history.
     private var sources: [GroupID: NodeID] = [:]
@@ -195,6 +195,13 @@ struct ClusterCopy {
     private var (entries, total): (Int64, Int64) = (0, 0)
     /// The cluster has had writes since the copy began.
     private var isThrottled = false
+    /// The erased entries that were copied since the cut, until an erasure that lists them is copied.
+    private var blanks: [GroupID: Set<LogIndex>] = [:]
+    private var hasIdentity = false
+
+    /// Whether an erasure after the cut may have overwritten entries before it. The copy would have only a part of that
+    /// entity's history, so it must go on to a later cut, which includes the erasure.
+    var needsLaterCut: Bool { blanks.values.contains { !$0.isEmpty } }
 
     /// How long to wait for a replica that has not reached the cut.
     private static let timeLimit = Duration.seconds(5)
@@ -261,10 +268,14 @@ struct ClusterCopy {
         total = cut.shards.reduce(Int64(clamping: cut.directory.rawValue)) {
             $0 &+ Int64(clamping: $1.point.index.rawValue)
         }
-        var batch = WriteBatch()
-        // No node has this number, so the copy cannot be used as a node's folder.
-        batch.adoptCluster(cut.cluster, node: NodeID(.max), name: "backup")
-        try file.write(batch)
+        // Their erasures were committed before this cut.
+        blanks = [:]
+        if !exchange(&hasIdentity, with: true) {
+            var batch = WriteBatch()
+            // No node has this number, so the copy cannot be used as a node's folder.
+            batch.adoptCluster(cut.cluster, node: NodeID(.max), name: "backup")
+            try file.write(batch)
+        }
         let members = [cut.coordinator] + cut.directoryMembers.filter { $0 != cut.coordinator }
         try await copy(
             begun[.directory] ?? Log("directory", .directory, voters: members), through: cut.directory, from: members)
@@ -283,7 +294,7 @@ struct ClusterCopy {
         let source = sources[log.group]
         let nodes = nodes.filter { $0 == source } + nodes.filter { $0 != source }
         var states: WholeCheckpoint?
-        for node in nodes where copiesStates && log.group != .directory && !log.isTrimmed && states == nil {
+        for node in nodes where copiesStates && log.group != .directory && log.next == LogIndex(1) && states == nil {
             states = try? await checkpoint(of: log.group, on: node, through: end)
         }
         var failures: [String] = []
@@ -303,7 +314,10 @@ struct ClusterCopy {
             if let states, !log.isTrimmed { log.batch.checkpoint(log.group, at: states.point, states.state) }
             // A node may have failed after some of the entries before its checkpoint.
             log.batch.stage(log.group, nil)
-            return try file.write(log.batch)
+            try file.write(log.batch)
+            log.batch.removeAll()
+            begun[log.group] = log
+            return
         }
         throw OperationFailure(
             .unavailable, "no-replica",
@@ -376,11 +390,25 @@ struct ClusterCopy {
             throw Failure(.unreadableReply, "it did not send entry \(range.lowerBound)")
         }
         try Self.verify(read, after: checksum)
+        if group != .directory { noteErasures(in: read, of: group) }
         entries &+= Int64(read.count)
         progress(min(entries, total), total)
         // If the cluster is being written to, the copy reads for at most half of the time.
         if isThrottled { try await Task.sleep(for: ContinuousClock.now - started) }
         return read
+    }
+
+    private mutating func noteErasures(in entries: [Entry], of group: GroupID) {
+        var open = blanks.removeValue(forKey: group) ?? []
+        for entry in entries where entry.type == .record {
+            if BlankRecord(entry.payload) != nil {
+                // No erasure lists entry 0, so it stands for all that do not fit.
+                open.insert(open.count < ShardMachine.Traces.listedMax ? entry.index : .zero)
+            } else if !open.isEmpty {
+                for erasure in Erasure.all(in: entry) { open.subtract(erasure.indexes) }
+            }
+        }
+        blanks[group] = open
     }
 
     private func writeIfFull(_ batch: inout WriteBatch) throws {

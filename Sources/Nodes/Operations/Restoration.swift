@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastDirectory
 import HoldfastEngine
+import HoldfastEntities
 import HoldfastJSON
 package import HoldfastJournal
 package import HoldfastNode
@@ -27,6 +28,8 @@ package struct Restoration {
         package var leftOutTo: String?
         /// Records with a later time that were kept, as a later entry has an earlier time: a clock was ahead.
         package var clockAhead: Int?
+        /// With `--until`: messages that were on their way at that moment, and whose sender was erased later.
+        package var lostMessages: [LostMessage]?
         /// With `--erasures`: how many entities were omitted.
         package var erased: Int?
         /// With `--erasures`: listed entities that are restored all the same.
@@ -36,6 +39,13 @@ package struct Restoration {
         package var pausedEffects: [String]?
         /// Shards that were pinned to a node of the old cluster; nil for none.
         package var unpinned: [String]?
+
+        /// Names the receiver, and when the message arrived in the old cluster.
+        package struct LostMessage: Encodable, Equatable {
+            package var kind: String
+            package var id: String
+            package var arrivedAt: String
+        }
 
         package struct NotErased: Encodable {
             package var kind: String
@@ -75,6 +85,8 @@ package struct Restoration {
         summary.leftOutFrom = short.compactMap(\.leftOutTimes?.lowerBound).min().map(Self.text)
         summary.leftOutTo = short.compactMap(\.leftOutTimes?.upperBound).max().map(Self.text)
         summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
+        let lost = try lostMessages()
+        if !lost.isEmpty { summary.lostMessages = lost }
     }
 
     /// - Throws: `.refused` if the source lacks shards.
@@ -121,6 +133,33 @@ package struct Restoration {
                 to: file, cluster, kinds: old.kinds, pausedEffects: old.pausedEffects, after: old)
             for shard in new.shards { try write(shard, to: file, progress) }
         }
+    }
+
+    /// A sender's erased entries do not show what it sent, but the omitted entries of the receivers do.
+    private func lostMessages() throws -> [Summary.LostMessage] {
+        var senders: [(shard: ShardID, eraser: LogEraser)] = []
+        for replica in replicas.values where points[replica.group]?.hasLaterErasures == true {
+            guard let shard = ShardID(replica.shard) else { continue }
+            var eraser = LogEraser([], pepper: nil, endsEarly: true)
+            let start = replica.firstIndex > LogIndex(1) ? try source.checkpoint(of: replica.group) : nil
+            if let start { try eraser.survey(start.state) }
+            try survey(replica, after: start, with: &eraser)
+            senders.append((shard, eraser))
+        }
+        var lost: [Summary.LostMessage] = []
+        for shard in old.shards where !senders.isEmpty {
+            guard let replica = replicas[shard.name], let end = points[replica.group]?.through else { continue }
+            try source.forEachBatch(of: replica, from: end.next) { entries in
+                for entry in entries where entry.type == .record {
+                    guard let record = try? EntryRecord(encoded: entry.payload),
+                        senders.contains(where: { $0.eraser.hasLost(record, to: shard.kind, from: $0.shard) })
+                    else { continue }
+                    let id = String(decoding: record.entity, as: UTF8.self)
+                    lost.append(Summary.LostMessage(kind: shard.kind, id: id, arrivedAt: Self.text(record.recordedAt)))
+                }
+            }
+        }
+        return lost
     }
 
     // MARK: A shard
@@ -174,10 +213,7 @@ package struct Restoration {
                 for entry in entries { eraser.survey(retained: entry) }
             }
         }
-        let end = points[replica.group]?.through ?? replica.lastIndex
-        try source.forEachBatch(of: replica, from: start?.point.index.next ?? LogIndex(1)) { entries in
-            for entry in entries { eraser.survey(entry, isCopied: entry.index <= end) }
-        }
+        try survey(replica, after: start, with: &eraser)
         for (entity, obstacle) in eraser.kept {
             let reason =
                 switch obstacle {
@@ -188,6 +224,13 @@ package struct Restoration {
             summary.notErased = (summary.notErased ?? []) + [kept]
         }
         return eraser
+    }
+
+    private func survey(_ replica: ShardStatus, after start: WholeCheckpoint?, with eraser: inout LogEraser) throws {
+        let end = points[replica.group]?.through ?? replica.lastIndex
+        try source.forEachBatch(of: replica, from: start?.point.index.next ?? LogIndex(1)) { entries in
+            for entry in entries { eraser.survey(entry, isCopied: entry.index <= end) }
+        }
     }
 
     private func append(_ records: [[UInt8]], to group: GroupID, _ log: inout NewLog, _ file: JournalFile) throws {
@@ -244,6 +287,9 @@ struct RestorePoint {
     /// The earliest moment that can be restored; nil if no record has a time.
     private(set) var earliest: WallTime?
     private(set) var newest: WallTime?
+    private var lastErasure = LogIndex.zero
+
+    var hasLaterErasures: Bool { lastErasure > through }
 
     /// - Parameters:
     ///   - checkpoint: the beginning of a trimmed shard; earlier entries cannot be omitted.
@@ -251,6 +297,7 @@ struct RestorePoint {
         self.init(last: replica.lastIndex, until: until, checkpoint: checkpoint)
         try source.forEachBatch(of: replica, from: replica.firstIndex) { read in
             for entry in read where entry.type == .record {
+                if !Erasure.all(in: entry).isEmpty { lastErasure = entry.index }
                 // Erased records keep their time.
                 add(
                     entry.index,

@@ -1,5 +1,5 @@
 import DequeModule
-import HoldfastEntities
+package import HoldfastEntities
 import HoldfastJSON
 package import HoldfastPrimitives
 
@@ -14,6 +14,7 @@ package struct LogEraser {
 
     // What the survey has found.
     private var own = TombstoneTable()
+    /// Nil if the copy is whole and there is no list.
     private var work: WorkTable?
     private var lives: [[UInt8]: Life] = [:]
     /// Erasures in entries after the end of the copy.
@@ -43,12 +44,13 @@ package struct LogEraser {
     private static let keysMax = ShardSettings().keysMax
 
     /// - Parameter erased: from the shard's `ErasurePage`s.
-    package init(_ erased: [ErasedEntity], pepper: UniqueID?) {
+    /// - Parameter endsEarly: the copy may leave out the newest entries.
+    package init(_ erased: [ErasedEntity], pepper: UniqueID?, endsEarly: Bool = false) {
         listPepper = pepper
         listed = Dictionary(erased.compactMap { one in UInt64(one.entity, radix: 16).map { ($0, one) } }) {
             $1.revision > $0.revision ? $1 : $0
         }
-        work = listed.isEmpty ? nil : try? WorkTable(StoredWork(), rows: [], pepper: nil)
+        work = listed.isEmpty && !endsEarly ? nil : try? WorkTable(StoredWork(), rows: [], pepper: nil)
     }
 
     private func listing(of entity: [UInt8]) -> ErasedEntity? {
@@ -63,7 +65,7 @@ package struct LogEraser {
         let meta = try ShardMeta(json: state.meta)
         own = meta.tombstones
         try own.restore(state.tombstones)
-        guard !listed.isEmpty else { return }
+        guard work != nil else { return }
         work = try WorkTable(meta.work, rows: state.work, pepper: own.pepper)
         for row in state.entities { note(row.entity, revision: row.revision, at: state.index) }
         for row in state.keys { note(row.entity, revision: row.reply.revision, at: row.reply.index) }
@@ -83,8 +85,8 @@ package struct LogEraser {
             if isCopied { work?.begin(epoch: entry.term.epoch) }
             return
         }
-        // Without a list only erasures matter, and their records have no entity.
-        if listed.isEmpty, entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.entity.isEmpty }) != true { return }
+        // Otherwise only erasures matter, and their records have no entity.
+        if work == nil, entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.entity.isEmpty }) != true { return }
         if isCopied, let blank = BlankRecord(entry.payload) { work?.skip(Int(blank.works)) }
         guard let record = try? EntryRecord(encoded: entry.payload) else { return }
         let actions = record.actions
@@ -149,6 +151,15 @@ package struct LogEraser {
 
     private func isToBeErased(_ entity: [UInt8]) -> Bool {
         if case .erase = verdict(on: entity) { true } else { false }
+    }
+
+    /// Whether a message that arrived after the end of the copy was sent before it by this shard, which will not send it
+    /// again: erasing the sender has overwritten it.
+    /// - Parameter delivery: the receiver's entry, in a shard of `kind`.
+    package func hasLost(_ delivery: EntryRecord, to kind: String, from shard: ShardID) -> Bool {
+        guard let work, case .session(let request)? = delivery.request, request.isFromShard else { return false }
+        let channel = MessageChannel(kind: kind, id: String(decoding: delivery.entity, as: UTF8.self))
+        return request.client == channel.client(of: shard) && request.number < work.next && work[request.number] == nil
     }
 
     // MARK: The copy
@@ -236,5 +247,15 @@ package struct LogEraser {
             let details = EntryRecord.Details(age: age, version: version, salt: .random(), actions: json)
             return EntryRecord(at: recordedAt, details: details).encoded()
         }
+    }
+}
+
+extension Erasure {
+    /// The erasures in an entry. Their records have no entity, so most entries are not decoded.
+    package static func all(in entry: Entry) -> [Erasure] {
+        guard entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.entity.isEmpty }) == true,
+            let record = try? EntryRecord(encoded: entry.payload)
+        else { return [] }
+        return record.actions.compactMap { if case .erase(let erasure) = $0 { erasure } else { nil } }
     }
 }

@@ -158,9 +158,12 @@ struct MessageChannel: Hashable, Sendable {
 
     /// Inlined, so that the caller need not copy the message.
     @inline(__always)
-    init(of message: EntityMessage) {
-        kind = message.kind
-        var id = message.id
+    init(of message: EntityMessage) { self.init(kind: message.kind, id: message.id) }
+
+    @inline(__always)
+    init(kind: String, id: String) {
+        self.kind = kind
+        var id = id
         slot = Int(id.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0) } % UInt64(Self.slots))
     }
 

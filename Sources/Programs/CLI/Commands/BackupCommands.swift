@@ -236,6 +236,11 @@ struct JournalRestore: ParsableCommand {
             StandardOutput.line(
                 "\(entity.kind)/\(entity.id) is NOT erased: \(entity.reason). Erase it once the cluster runs.")
         }
+        for message in summary.lostMessages ?? [] {
+            StandardOutput.line(
+                "A message to \(message.kind)/\(message.id) is LOST: it was on its way, and its sender was erased later. "
+                    + "To keep it, restore with --until \(message.arrivedAt) or later.")
+        }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
         if let shards = summary.unpinned { StandardOutput.line("No longer pinned to a node: \(Problem.list(shards))") }
         for line in dryRun ? [] : Self.nextSteps(data, paused: summary.pausedEffects) { StandardOutput.line(line) }
