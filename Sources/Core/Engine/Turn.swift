@@ -252,7 +252,8 @@ extension Engine {
                     replica.tally.counts.committed += 1
                 }
                 tally.commitLatency.record((now - waiter.arrived).nanoseconds)
-                respond(to: waiter.origin, committed(applied.reply, in: replica))
+                let response = committed(applied.reply, in: replica)
+                respond(to: waiter.origin, waiter.isReplay ? response.replayed(true) : response)
             } else {
                 respond(to: waiter.origin, .json(clusterMap()))
             }

@@ -107,9 +107,11 @@ extension Command {
         switch response {
         case .replied(let raw):
             do throws(JSONError) {
-                return Receipt(
+                var receipt = Receipt(
                     reply: try JSON.decode(Reply.self, from: raw.reply), shard: raw.shard, index: raw.index,
                     term: raw.term, revision: raw.revision)
+                receipt.isReplayed = raw.isReplayed
+                return receipt
             } catch {
                 throw .outcomeUnknown(
                     Failure(

@@ -12,6 +12,15 @@ public struct Receipt<Reply: Sendable>: Sendable {
     public var term: Term
     /// The entity's revision after the command: how many events it has had.
     public var revision: UInt64
+    /// Whether the request id was known, so that this is the answer to an earlier attempt, and nothing happened now.
+    ///
+    /// That attempt may be a retry within the same call, as after a failover. Always false without a request id of the
+    /// caller's own, and from nodes of release 0.3. Receipts that differ only in this are equal.
+    public var isReplayed: Bool {
+        get { replay.isSet }
+        set { replay.isSet = newValue }
+    }
+    private var replay = ReplayFlag()
 
     /// Creates a receipt, for example in a test.
     public init(reply: Reply, shard: ShardID, index: LogIndex, term: Term, revision: UInt64) {
@@ -25,6 +34,16 @@ public struct Receipt<Reply: Sendable>: Sendable {
 
 extension Receipt: Equatable where Reply: Equatable {}
 extension Receipt: Hashable where Reply: Hashable {}
+
+/// Marks the answer to a repeated idempotency key. All flags are equal, so that a retry's answer equals the first.
+package struct ReplayFlag: Hashable, Sendable {
+    package var isSet = false
+
+    package init() {}
+
+    package static func == (left: ReplayFlag, right: ReplayFlag) -> Bool { true }
+    package func hash(into hasher: inout Hasher) {}
+}
 
 /// How a command ends without a reply. There is no plain time-out: each case states whether anything happened.
 ///

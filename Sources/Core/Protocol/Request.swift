@@ -32,6 +32,8 @@ public struct EntityCommand: Hashable, Sendable {
     public var caller: String?
     /// The caller's span, if it traces.
     public var traceparent: Traceparent?
+    /// As `CommandRequest.firstSentAfter`; from wire version 4 on.
+    @usableFromInline package var firstSentAfter: LogIndex?
 
     @inlinable public init(
         kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?, attempt: Attempt = .first,
@@ -102,6 +104,35 @@ public enum Response: Hashable, Sendable {
     case document([UInt8])
 }
 
+extension Response {
+    /// Whether it answers a repeated idempotency key: with the first attempt's reply, refusal or revision mismatch. See
+    /// `Receipt.isReplayed`.
+    public var isReplayed: Bool {
+        switch self {
+        case .committed(let committed): committed.replay.isSet
+        case .refused(let refused): refused.replay.isSet
+        case .failed(let failure): failure.replay.isSet
+        case .answered, .document: false
+        }
+    }
+
+    /// The same with `isReplayed` set or cleared.
+    package func replayed(_ isReplayed: Bool) -> Response {
+        switch self {
+        case .committed(var committed):
+            committed.replay.isSet = isReplayed
+            return .committed(committed)
+        case .refused(var refused):
+            refused.replay.isSet = isReplayed
+            return .refused(refused)
+        case .failed(var failure):
+            failure.replay.isSet = isReplayed
+            return .failed(failure)
+        case .answered, .document: return self
+        }
+    }
+}
+
 public struct Committed: Hashable, Sendable {
     public var group: GroupID
     public var shard: UInt32
@@ -110,6 +141,7 @@ public struct Committed: Hashable, Sendable {
     public var revision: UInt64
     /// The command's reply as JSON.
     public var reply: [UInt8]
+    fileprivate var replay = ReplayFlag()
 
     public init(group: GroupID, shard: UInt32, index: LogIndex, term: Term, revision: UInt64, reply: [UInt8]) {
         self.group = group
@@ -146,6 +178,7 @@ public struct Refused: Hashable, Sendable {
     public var json: [UInt8]
     /// The refusal for a person.
     public var message: String
+    fileprivate var replay = ReplayFlag()
 
     public init(json: [UInt8], message: String) {
         self.json = json
@@ -168,6 +201,7 @@ public struct RequestFailure: Error, Hashable, Sendable {
     public var failure: Failure
     /// With `.sessionExpired`: the epoch for the client's next session.
     public var sessionEpoch: Int64?
+    fileprivate var replay = ReplayFlag()
 
     @available(*, deprecated, renamed: "sessionEpoch")
     public var place: Int64? {
@@ -190,6 +224,11 @@ extension Request {
     package var kind: String? {
         if case .shard(let question) = self { return question.kind }
         return subject?.kind
+    }
+
+    /// Whether it is a command with an idempotency key.
+    package var hasKey: Bool {
+        if case .command(let command) = self, case .key? = command.request { true } else { false }
     }
 
     /// Only commands and queries carry one.

@@ -14,6 +14,10 @@ extension ByteWriter {
         switch request {
         case .command(let command):
             if let parent = command.traceparent { write(prefix: parent) }
+            if let index = command.firstSentAfter {
+                write(UInt8(33))
+                write(index.rawValue)
+            }
             write(UInt8(command.caller != nil ? 11 : command.expectedRevision == nil ? 1 : 9))
             writeShort(command.kind)
             writeShort(command.entity)
@@ -74,6 +78,7 @@ extension ByteWriter {
     }
 
     public mutating func write(_ response: Response) {
+        if response.isReplayed { write(UInt8(32)) }
         switch response {
         case .committed(let committed):
             write(UInt8(1))
@@ -173,6 +178,13 @@ extension ByteReader {
             }
             return .command(command)
         case 16: return .cluster(.replica(try readInquiry()))
+        case 33:
+            let (index, next) = (try readIndex(), try read(UInt8.self))
+            guard next != tag, case .command(var command) = try readRequest(tag: next) else {
+                throw MalformedBytes("request \(next) cannot have been sent after an entry")
+            }
+            command.firstSentAfter = index
+            return .command(command)
         case let other: throw MalformedBytes("request \(other) is not known")
         }
     }
@@ -210,7 +222,12 @@ extension ByteReader {
     }
 
     public mutating func readResponse() throws(MalformedBytes) -> Response {
-        switch try read(UInt8.self) {
+        let tag = try read(UInt8.self)
+        return tag == 32 ? try readResponse(tag: try read()).replayed(true) : try readResponse(tag: tag)
+    }
+
+    private mutating func readResponse(tag: UInt8) throws(MalformedBytes) -> Response {
+        switch tag {
         case 1:
             return .committed(
                 Committed(
@@ -223,7 +240,7 @@ extension ByteReader {
                     term: Term(try read()), revision: try read(), value: try readLong(limit: Self.fieldBytesMax)))
         case 3:
             return .refused(Refused(json: try readLong(limit: Self.fieldBytesMax), message: try readText()))
-        case let tag where tag == 4 || tag == 6:
+        case 4, 6:
             let value: UInt8 = try read()
             guard let outcome = RequestFailure.Outcome(rawValue: value) else {
                 throw MalformedBytes("outcome \(value) is not known")
@@ -284,10 +301,12 @@ extension Request {
 }
 
 extension Request {
-    /// The request without what this version of the wire protocol lacks; nil if the version is not supported.
+    /// The request without what this version of the wire protocol lacks; nil if the version is not supported, or
+    /// the request would then mean something else.
     public func spoken(in version: UInt16) -> Request? {
         guard version < FormatVersion.fourth else { return self }
         guard version >= FormatVersion.oldest else { return nil }
+        if case .command(let command) = self, command.firstSentAfter != nil { return nil }
         if case .cluster(.replica(var inquiry)) = self {
             inquiry.includesOrder = false
             return .cluster(.replica(inquiry))
@@ -296,5 +315,14 @@ extension Request {
         question.requestKey = nil
         if version < FormatVersion.third { question.workFilter = nil }
         return .shard(question)
+    }
+}
+
+extension Response {
+    /// The response without what this version of the wire protocol lacks.
+    /// - Parameter version: asked for only if it matters.
+    @inline(__always)
+    package func spoken(in version: @autoclosure () -> UInt16?) -> Response {
+        isReplayed && version() ?? 0 < FormatVersion.fourth ? replayed(false) : self
     }
 }

@@ -24,6 +24,9 @@ public struct CommandRequest: Hashable, Sendable {
     public var traceparent: Traceparent?
     /// The shard's work item that this command belongs to; nil for a caller's command.
     @usableFromInline package var work: UInt64?
+    /// No attempt under its key is at or before this entry. If the shard has forgotten later keys and does not know this
+    /// one, it refuses the command.
+    @usableFromInline package var firstSentAfter: LogIndex?
 
     @inlinable public init(
         entity: [UInt8], name: String, payload: [UInt8], request: RequestID? = nil, attempt: Attempt = .first,

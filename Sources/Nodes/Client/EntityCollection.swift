@@ -64,7 +64,8 @@ public struct EntityReference<E: Entity>: Sendable {
     /// failovers and moves it is retried under one request id until the timeout, so it takes effect at most once.
     /// - Parameters:
     ///   - requestID: any text of 1 to 255 bytes without control characters; the same id sent again (also by another
-    ///     process, for at least 10 minutes) gives the first answer. By default the client numbers its commands itself.
+    ///     process, within the kind's key window: 10 minutes by default) gives the first answer. By default the client
+    ///     numbers its commands itself.
     ///   - revision: the entity's expected revision, as from `state()`: nothing happens at another one. A command that
     ///     took effect before, under the same request id, gets its first answer.
     /// - Throws: `.refused` by the entity; `.notCommitted` if nothing happened, with `.revisionMismatch` for an entity
@@ -189,10 +190,11 @@ extension CommandResponse {
     public init(_ response: Response, kind: String) {
         switch response {
         case .committed(let committed):
-            self = .replied(
-                Receipt(
-                    reply: committed.reply, shard: ShardID(kind: kind, number: Int(committed.shard)),
-                    index: committed.index, term: committed.term, revision: committed.revision))
+            var receipt = Receipt(
+                reply: committed.reply, shard: ShardID(kind: kind, number: Int(committed.shard)),
+                index: committed.index, term: committed.term, revision: committed.revision)
+            receipt.isReplayed = response.isReplayed
+            self = .replied(receipt)
         case .answered(let answered):
             self = .replied(
                 Receipt(

@@ -13,14 +13,18 @@ public struct ClientID: RawRepresentable, Hashable, Sendable {
 struct Clients {
     /// The names in their certificates.
     private var names: [ClientID: String] = [:]
+    /// The versions of the wire protocol that they speak.
+    private var versions: [ClientID: UInt16] = [:]
     /// In the order of each client's first answer.
     private var waiting: [(client: ClientID, answers: ClientAnswers)] = []
     private var positions: [ClientID: Int] = [:]
 
-    mutating func connected(_ client: ClientID, name: String?) { names[client] = name }
+    mutating func connected(_ client: ClientID, name: String?, version: UInt16) {
+        (names[client], versions[client]) = (name, version)
+    }
 
     mutating func disconnected(_ client: ClientID) {
-        names[client] = nil
+        (names[client], versions[client]) = (nil, nil)
         if let position = positions[client] { waiting[position].answers = ClientAnswers() }
     }
 
@@ -31,6 +35,7 @@ struct Clients {
         _ client: ClientID, _ correlation: UInt64, _ response: Response, _ settings: EngineSettings
     ) {
         let position = position(of: client)
+        let response = response.spoken(in: versions[client])
         waiting[position].answers.write(
             correlation, response, frameBytesMax: settings.frameBytesMax, bytesMax: settings.clientAnswerBytesMax)
     }
@@ -139,7 +144,14 @@ extension Engine {
     }
 
     /// - Parameter name: the name in its certificate; nil without one.
-    public func clientConnected(_ client: ClientID, name: String? = nil) { clients.connected(client, name: name) }
+    public func clientConnected(_ client: ClientID, name: String? = nil) {
+        clientConnected(client, name: name, version: UInt16(FormatVersion.oldest))
+    }
+
+    /// - Parameter version: the newest version of the wire protocol that the client speaks.
+    package func clientConnected(_ client: ClientID, name: String?, version: UInt16) {
+        clients.connected(client, name: name, version: min(version, UInt16(settings.formats.upperBound)))
+    }
 
     /// A client is gone. Its proposed commands go on without an answer.
     public func clientDisconnected(_ client: ClientID) {

@@ -121,7 +121,7 @@ extension Engine {
             respondOnceConfirmed(response, after: after, for: pending, in: replica)
         case .done(let stored):
             replica.tally.counts.repeated += 1
-            respond(to: pending.origin, committed(stored, in: replica))
+            respond(to: pending.origin, committed(stored, in: replica).replayed(pending.request.hasKey))
         case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
         case .needs(let load): park(pending, load, replica)
         case .mustBeTried: test(pending, Execution(command), isKnown: request.attempt == .afterLoss, in: replica)

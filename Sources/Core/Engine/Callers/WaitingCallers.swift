@@ -36,8 +36,9 @@ struct WaitingCallers {
             let middle = (position + end) / 2
             if entries[middle].index <= index { position = middle + 1 } else { end = middle }
         }
-        entries.insert(
-            Waiter(index: index, term: term, origin: pending.origin, arrived: pending.arrived), at: position)
+        var waiter = Waiter(index: index, term: term, origin: pending.origin, arrived: pending.arrived)
+        waiter.isReplay = pending.request.hasKey
+        entries.insert(waiter, at: position)
     }
 
     /// The next caller whose entry has this index or an earlier one.
@@ -158,6 +159,8 @@ struct Waiter {
     var term: Term
     var origin: Origin
     var arrived: Instant
+    /// Whether the entry belongs to an earlier request with the same idempotency key.
+    var isReplay = false
 }
 
 /// A refusal, a reply without events or a query's answer. It is sent only once the state that it was decided on is

@@ -19,7 +19,9 @@ extension ShardMachine {
         case nil: .none
         case .session(let request):
             try earlierAttempt(of: request, fingerprint, mayBegin: mayBegin(request.opened))
-        case .key(let key): try earlierAttempt(of: KeyTable.Key(entity: command.entity, key: key), fingerprint)
+        case .key(let key):
+            try earlierAttempt(
+                of: KeyTable.Key(entity: command.entity, key: key), fingerprint, after: command.firstSentAfter)
         }
     }
 
@@ -80,9 +82,9 @@ extension ShardMachine {
         return .none
     }
 
-    private mutating func earlierAttempt(of key: KeyTable.Key, _ fingerprint: CommandFingerprint) throws(Failure)
-        -> Earlier
-    {
+    private mutating func earlierAttempt(
+        of key: KeyTable.Key, _ fingerprint: CommandFingerprint, after first: LogIndex?
+    ) throws(Failure) -> Earlier {
         guard Limits.requestKeyBytes.contains(key.key.count), isUTF8(key.key) else {
             throw Failure(
                 .malformed, "a request id is 1 to \(Limits.requestKeyBytes.upperBound) bytes of UTF-8")
@@ -95,8 +97,11 @@ extension ShardMachine {
         if case .recorded(let reply) = found {
             return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
         }
+        // A retry gets its answer also from a shard without room.
+        if case .unknown = found { return .keyUnknown(key.key) }
+        if let first, first < keys.forgottenThrough { throw Self.forgotten }
         guard keys.count + proposals.keyCount < settings.keysMax else { throw tooManyKeys() }
-        return if case .unknown = found { .keyUnknown(key.key) } else { .none }
+        return .none
     }
 
     /// Reports when there will be room, as the request does not wait for it.
@@ -127,6 +132,10 @@ extension ShardMachine {
         .sessionExpired,
         "the shard has forgotten this session and does not know whether the request took effect before; "
             + "it was not executed now: go on in a new session")
+    private static let forgotten = Failure(
+        .sessionExpired,
+        "the shard has forgotten keys since this command was first sent, and does not know whether it took effect; "
+            + "it was not executed now")
     private static let acknowledged = Failure(
         .alreadyAcknowledged, "the client has acknowledged the answer to this request; it was not executed again")
     private static let tooManyReplies = Failure(
