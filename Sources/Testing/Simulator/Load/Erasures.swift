@@ -14,6 +14,11 @@ final class Erasure {
         case using(Int)
         /// Sets a timer that is due at about the time of the erasure.
         case reminding
+        /// One entity's timer is looked up and dropped at about the time that it is due. Only one of the two may happen.
+        case listing
+        case dropping(work: UInt64)
+        /// Nil if the drop's outcome is unknown.
+        case checkingDrop(hasRung: Bool?)
         case tracing
         case erasing
         /// A retry of the first command must not take effect.
@@ -35,6 +40,10 @@ final class Erasure {
     /// Gifts that are still to race against the erasure.
     var gifts = 2
     var isRevived = false
+    var dropsSent = 0
+
+    /// The number of the entity whose timer is dropped.
+    static let dropping = 3
 
     init(number: Int, commands: Int) { (self.number, stage) = (number, .using(commands)) }
 
@@ -48,7 +57,7 @@ extension Simulation {
 
     func startErasures() {
         guard scenario.load == .purses else { return }
-        for number in 0..<3 {
+        for number in 0...Erasure.dropping {
             erasures.append(Erasure(number: number, commands: Int.random(in: 1...4, using: &generator)))
             after(span(800, 3_500)) { $0.operatorTasks.ask(.erase(number)) }
         }
@@ -66,20 +75,25 @@ extension Simulation {
         func question(_ topic: ShardQuestion.Topic) -> Request {
             var question = ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), topic: topic)
             if case .erase = topic, erasure.number == 0 { question.requestKey = Array("erasure".utf8) }
+            if case .work = topic { question.workFilter = .timers(of: erasure.name) }
             return .shard(question)
         }
         switch erasure.stage {
         case .using(let left): return command(left)
         case .tracing: return question(.traces(of: name))
         case .reminding:
-            let payload = #"{"milliseconds":\#(230 + erasure.number * 10)}"#
+            let payload = #"{"milliseconds":\#(230 + erasure.number % 3 * 10)}"#
             return .command(
                 EntityCommand(
                     kind: kind.name, entity: name, name: "remind", payload: Array(payload.utf8),
                     request: .key(Array("reminder".utf8)), attempt: .again))
+        case .listing: return question(.work(after: 0, isParkedOnly: false))
+        case .dropping(let work):
+            erasure.dropsSent += 1
+            return question(.settle(work: work, isDropped: true))
         case .erasing, .repeating: return question(.erase(name, traces: erasure.traces))
         case .retrying: return command(1)
-        case .reading:
+        case .reading, .checkingDrop:
             return .query(EntityQuery(kind: kind.name, entity: name, name: "", payload: [], consistency: .linearizable))
         case .reviving: return command(99)
         case .done: return nil
@@ -105,7 +119,19 @@ extension Simulation {
             erasure.stage = left > 1 ? .using(left - 1) : .reminding
         case (.using(let left), .answered):
             erasure.stage = left > 1 ? .using(left - 1) : .reminding
-        case (.reminding, .committed): erasure.stage = .tracing
+        case (.reminding, .committed): erasure.stage = erasure.number == Erasure.dropping ? .listing : .tracing
+        case (.listing, .document(let body)):
+            let timer = (try? JSON.decode([ShardWork].self, from: body))?.first
+            erasure.stage = timer.map { .dropping(work: $0.number) } ?? .checkingDrop(hasRung: true)
+        case (.dropping, .document): erasure.stage = .checkingDrop(hasRung: false)
+        case (.dropping, .failed(let failure)) where failure.failure.code == .notFound:
+            erasure.stage = .checkingDrop(hasRung: erasure.dropsSent == 1 ? true : nil)
+        case (.checkingDrop(let expected), .answered(let answered)):
+            let hasRung = [#""bells":"#, #""rung":"#].contains { answered.value.text.contains($0) }
+            if let expected, hasRung != expected {
+                fail("the timer of \(erasure.name) \(hasRung ? "fired after its drop" : "is gone, and never fired")")
+            }
+            erasure.stage = .tracing
         case (.tracing, .document(let body)): (erasure.traces, erasure.stage) = (body, .erasing)
         case (.erasing, .document(let body)):
             guard let receipt = try? JSON.decode(ErasureReceipt.self, from: body) else {
