@@ -334,6 +334,6 @@ extension Engine {
             for waiter in replica.callers.takeEntries() { respond(to: waiter.origin, .failed(failure)) }
         }
         for answer in replica.callers.takeAnswers() { respond(to: answer.origin, .failed(answer.deposed)) }
-        for load in replica.callers.loads { for pending in replica.callers.takeParked(load) { dispatch(pending) } }
+        for load in replica.callers.loads { unpark(load, in: replica) { dispatch($0) } }
     }
 }

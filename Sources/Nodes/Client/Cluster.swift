@@ -120,14 +120,7 @@ public final class Cluster: ClusterAccess {
     // Inlined, as each async call looks up the task's executor twice.
     @inline(__always)
     private func untraced(_ request: Request, timeout: Duration) async -> Response {
-        // A node would close the connection for a frame over its limit, and other calls would lose their answers.
-        guard request.payloadBytes <= Limits.payloadBytesMax else {
-            return .failed(
-                RequestFailure(
-                    .invalid, .tooLarge,
-                    "the request has \(request.payloadBytes) bytes; at most \(Limits.payloadBytesMax) fit"))
-        }
-        if let problem = request.lengthProblem { return .failed(problem) }
+        if let problem = request.sizeProblem { return .failed(problem) }
         let span = timeout.span
         // An unchecked continuation, for speed: `Calls` removes each completion from its table before it runs it.
         return await withUnsafeContinuation { continuation in
@@ -136,6 +129,18 @@ public final class Cluster: ClusterAccess {
             }
             loop.execute { [core] in
                 core.value.calls.begin(request, timeout: span) { continuation.resume(returning: $0) }
+            }
+        }
+    }
+
+    /// Sends requests in their order, without waiting for each other, and returns their answers in that order.
+    ///
+    /// One entity's queries and commands with keys are decided in that order too, unless one has to be sent again.
+    package func perform(together requests: [Request], timeout: Duration) async -> [Response] {
+        let span = timeout.span
+        return await withCheckedContinuation { continuation in
+            loop.execute { [core] in
+                core.value.begin(together: requests, timeout: span) { continuation.resume(returning: $0) }
             }
         }
     }

@@ -84,6 +84,8 @@ final class ClusterLoop: CallCarrier {
     private(set) var lastError: String?
     /// Spreads requests without a known owner over the open connections.
     private var rotation = 0
+    /// Set while requests that must stay in order are sent.
+    private var keepsRoute = false
     private var onFirstMap: (() -> Void)?
 
     init(loop: any EventLoop, seeds: [NetworkAddress], settings: TransportSettings, logger: Logger) {
@@ -166,6 +168,27 @@ final class ClusterLoop: CallCarrier {
 
     // MARK: Requests
 
+    /// Begins calls whose requests to one shard take the same connection.
+    func begin(together requests: [Request], timeout: Span, completion: @escaping ([Response]) -> Void) {
+        guard !requests.isEmpty else { return completion([]) }
+        var responses = [Response](repeating: .document([]), count: requests.count)
+        var open = requests.count
+        func end(_ position: Int, _ response: Response) {
+            responses[position] = response
+            open -= 1
+            if open == 0 { completion(responses) }
+        }
+        keepsRoute = true
+        defer { keepsRoute = false }
+        for (position, request) in requests.enumerated() {
+            if let problem = request.sizeProblem {
+                end(position, .failed(problem))
+            } else {
+                calls.begin(request, timeout: timeout) { end(position, $0) }
+            }
+        }
+    }
+
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
         guard let link = choose(request, shard), let request = request.spoken(in: link.version) else { return false }
         // The frame and another request of the largest size would exceed the limit.
@@ -202,7 +225,7 @@ final class ClusterLoop: CallCarrier {
             for address in Set(addresses.values).sorted() { dial(address) }
             return nil
         }
-        rotation &+= 1
+        if !keepsRoute { rotation &+= 1 }
         let trusted = open.filter { !$0.isSuspect }
         return trusted.isEmpty ? open[rotation % open.count] : trusted[rotation % trusted.count]
     }
@@ -333,6 +356,14 @@ final class ClusterLoop: CallCarrier {
 }
 
 extension Request {
+    /// A node would close the connection for a frame over its limit, and other calls would lose their answers.
+    @inline(__always)
+    var sizeProblem: RequestFailure? {
+        guard payloadBytes > Limits.payloadBytesMax else { return lengthProblem }
+        return RequestFailure(
+            .invalid, .tooLarge, "the request has \(payloadBytes) bytes; at most \(Limits.payloadBytesMax) fit")
+    }
+
     var payloadBytes: Int {
         switch self {
         case .command(let command): command.payload.count

@@ -72,6 +72,7 @@ extension Engine {
     /// This node leads the shard: decide, or answer.
     func submit(_ pending: OpenRequest, to replica: Replica) {
         if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
+        if replica.callers.hasLines, joinLine(pending, in: replica) { return }
         switch pending.request {
         case .command(let command): decide(command, pending, replica)
         case .query(let query): ask(query, pending, replica, isLocal: false)
@@ -189,6 +190,15 @@ extension Engine {
 }
 
 extension Request {
+    /// The entity of a command or linearizable query: its owner decides those in the order of their arrival.
+    fileprivate var orderedEntity: [UInt8]? {
+        switch self {
+        case .command(let command): command.entity
+        case .query(let query): query.consistency == .local ? nil : query.entity
+        case .history, .shard, .cluster: nil
+        }
+    }
+
     /// Whether the answer needs the kind's code.
     fileprivate var needsCode: Bool {
         switch self {
@@ -230,7 +240,28 @@ extension Engine {
         }
         pending.wasParked = true
         want(load, replica)
-        replica.callers.park(pending, until: load)
+        replica.callers.park(pending, until: load, isOrdered: pending.request.orderedEntity != nil)
+    }
+
+    /// Keeps the order of an entity's requests while an earlier one waits for the journal; false if none does.
+    @inline(never)
+    private func joinLine(_ pending: OpenRequest, in replica: Replica) -> Bool {
+        guard let entity = pending.request.orderedEntity, replica.callers.joinLine(of: entity, pending) else {
+            return false
+        }
+        // Otherwise the keys of a long line would be read one after the other.
+        if case .command(let command) = pending.request, case .key(let key)? = command.request,
+            let load = replica.shard!.loadBeforeCommand(to: entity, key: key)
+        {
+            want(load, replica)
+        }
+        return true
+    }
+
+    /// Ends the wait of the requests that are parked for a load, and of those behind them until one is parked again.
+    func unpark(_ load: LoadRequest, in replica: Replica, _ proceed: (OpenRequest) -> Void) {
+        for pending in replica.callers.takeParked(load) { proceed(pending) }
+        while let pending = replica.callers.nextInLine(of: load.entity) { proceed(pending) }
     }
 
     /// What the requests of one turn need of a group is read in one transaction, which is most of a read's cost.
@@ -265,7 +296,7 @@ extension Engine {
         if !settings.broken.contains(.forgetRebuiltStates) { noteUnsavedChanges(of: replica) }
         if request.isRebuild { rebuildLoaded(request, result, replica) }
         // Before the next item is accepted: together they may need more room than there is.
-        for pending in replica.callers.takeParked(request) { dispatch(pending) }
+        unpark(request, in: replica) { dispatch($0) }
         if replica.migration.isUnderWay { migrationLoaded(request.entity, result, replica) }
     }
 }

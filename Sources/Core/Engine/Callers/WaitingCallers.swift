@@ -15,11 +15,19 @@ struct WaitingCallers {
     private var lastRound: UInt64 = 0
     /// Requests that wait until an entity or an idempotency key is loaded from the journal.
     private(set) var parked: [LoadRequest: [OpenRequest]] = [:]
+    /// By entity: requests that arrived after a parked one, and must not overtake it.
+    private var lines: [[UInt8]: Line] = [:]
     /// The loads that the journal has not been asked for yet.
     private var loadsWanted: [LoadRequest] = []
     /// Requests that wait for a leader, or for the end of a backup's fence.
     private(set) var queue: [OpenRequest] = []
     private(set) var queueBytes = 0
+
+    private struct Line {
+        /// What the request ahead of them waits for; nil while they go on.
+        var load: LoadRequest?
+        var requests: Deque<OpenRequest> = []
+    }
 
     // MARK: For a commit
 
@@ -103,7 +111,9 @@ struct WaitingCallers {
 
     /// Whether the journal is being asked for anything already.
     var wantsLoads: Bool { !loadsWanted.isEmpty }
-    var parkedCount: Int { parked.values.reduce(0) { $0 + $1.count } }
+    var parkedCount: Int {
+        parked.values.reduce(0) { $0 + $1.count } + lines.values.reduce(0) { $0 + $1.requests.count }
+    }
 
     /// - Returns: false if it is being loaded already.
     mutating func want(_ load: LoadRequest) -> Bool {
@@ -113,12 +123,36 @@ struct WaitingCallers {
         return true
     }
 
-    mutating func park(_ pending: OpenRequest, until load: LoadRequest) { parked[load]?.append(pending) }
+    /// - Parameter isOrdered: whether the entity's later requests wait behind it.
+    mutating func park(_ pending: OpenRequest, until load: LoadRequest, isOrdered: Bool) {
+        parked[load]?.append(pending)
+        if isOrdered { lines[load.entity, default: Line()].load = load }
+    }
+
+    var hasLines: Bool { !lines.isEmpty }
+
+    /// Keeps a request behind a parked one of its entity; false if there is none.
+    mutating func joinLine(of entity: [UInt8], _ pending: OpenRequest) -> Bool {
+        guard lines[entity]?.load != nil else { return false }
+        lines[entity]?.requests.append(pending)
+        return true
+    }
+
+    /// The entity's next request, unless an earlier one is parked.
+    mutating func nextInLine(of entity: [UInt8]) -> OpenRequest? {
+        guard lines[entity]?.load == nil else { return nil }
+        if let next = lines[entity]?.requests.popFirst() { return next }
+        lines[entity] = nil
+        return nil
+    }
 
     /// What requests wait for, in an order that the same run repeats.
     var loads: [LoadRequest] { parked.keys.sorted { ($0.entity, $0.key ?? []) < ($1.entity, $1.key ?? []) } }
 
-    mutating func takeParked(_ load: LoadRequest) -> [OpenRequest] { parked.removeValue(forKey: load) ?? [] }
+    mutating func takeParked(_ load: LoadRequest) -> [OpenRequest] {
+        if lines[load.entity]?.load == load { lines[load.entity]?.load = nil }
+        return parked.removeValue(forKey: load) ?? []
+    }
 
     mutating func takeLoads() -> [LoadRequest] { exchange(&loadsWanted, with: []) }
 
@@ -150,7 +184,8 @@ struct WaitingCallers {
     /// Everybody who waits, to check the node's counts.
     var origins: [Origin] {
         entries.map(\.origin) + rounds.flatMap { $0.answers.map(\.origin) } + confirmed.map(\.origin)
-            + parked.values.flatMap { $0.map(\.origin) } + queue.map(\.origin)
+            + parked.values.flatMap { $0.map(\.origin) } + lines.values.flatMap { $0.requests.map(\.origin) }
+            + queue.map(\.origin)
     }
 }
 

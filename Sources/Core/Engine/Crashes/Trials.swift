@@ -247,7 +247,7 @@ extension Engine {
         switch conclusion {
         case .harmless: accept(group, request, result, .survived)
         case .unclear:
-            for pending in replica(group)?.callers.takeParked(request) ?? [] { reject(pending, .untried) }
+            if let replica = replica(group) { unpark(request, in: replica) { reject($0, .untried) } }
         case .crashes:
             broadcast(.crashNotice(.suspect(execution)))
             notice("quarantines an entity whose state crashes the process that loads it", group: group)
