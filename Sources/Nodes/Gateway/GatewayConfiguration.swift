@@ -26,7 +26,7 @@ public struct GatewayConfiguration: Sendable {
     /// Open connections per listening address (`localhost` has two). Others wait to be accepted.
     public var connectionsMax = 12_288
     /// Concurrent requests, without event streams. Beyond it, the answer is 503. This limits how long requests wait
-    /// under overload.
+    /// under overload. A batch counts once; the commands and queries in all batches may be 16 times as many.
     public var requestsMax = 512
     /// Concurrent event streams. Beyond it, the answer is 503.
     public var streamsMax = 1_024

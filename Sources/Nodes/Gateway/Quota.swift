@@ -29,6 +29,8 @@ final class Quota: Sendable {
 ///
 /// One shard can use at most four fifths of the request slots that the other shards leave.
 final class ShardQuota: Sendable {
+    struct Slot: Sendable { fileprivate var position: Int }
+
     private struct State {
         var all = 0
         /// The requests of each shard.
@@ -58,7 +60,14 @@ final class ShardQuota: Sendable {
     func with<Value: Sendable>(
         _ kind: String, _ id: [UInt8], _ body: () async throws -> Value
     ) async throws -> Value {
-        guard let shards = shards(of: kind), let entity = try? EntityID(utf8: id) else { return try await body() }
+        let slot = try acquire(kind, id)
+        defer { release(slot) }
+        return try await body()
+    }
+
+    /// Nil if the shard is not known, so that the request is not counted.
+    func acquire(_ kind: String, _ id: [UInt8]) throws(GatewayError) -> Slot? {
+        guard let shards = shards(of: kind), let entity = try? EntityID(utf8: id) else { return nil }
         let shard = ShardID(kind: kind, number: entity.shard(of: shards.count))
         let position = shards.lowerBound + shard.number
         let isAdmitted = state.withLock { state in
@@ -68,17 +77,19 @@ final class ShardQuota: Sendable {
             return true
         }
         guard isAdmitted else {
-            throw GatewayError.overloaded(
+            throw .overloaded(
                 "too many requests wait for the shard \(shard) already; nothing happened. Send it again a little later."
             )
         }
-        defer {
-            state.withLock { state in
-                state.all -= 1
-                state.counts[position] -= 1
-            }
+        return Slot(position: position)
+    }
+
+    func release(_ slot: Slot?) {
+        guard let slot else { return }
+        state.withLock { state in
+            state.all -= 1
+            state.counts[slot.position] -= 1
         }
-        return try await body()
     }
 
     /// Nil until the cluster has answered. A kind's first requests are therefore not counted.
@@ -94,5 +105,34 @@ final class ShardQuota: Sendable {
             }
         }
         return nil
+    }
+}
+
+/// Limits the commands and queries of all batches under way, in total and for each shard.
+///
+/// They have slots of their own: one full batch would otherwise leave none for single requests.
+final class BatchQuota: Sendable {
+    private static let slotsPerRequest = 16
+
+    private let all: Quota
+    private let shards: ShardQuota
+
+    init(requestsMax: Int, _ backend: any GatewayBackend) {
+        all = Quota(min(requestsMax, Int(Int32.max)) * Self.slotsPerRequest)
+        shards = ShardQuota(all.limit, backend)
+    }
+
+    func acquire(_ kind: String, _ id: [UInt8]) throws(GatewayError) -> ShardQuota.Slot? {
+        let slot = try shards.acquire(kind, id)
+        if all.acquire() { return slot }
+        shards.release(slot)
+        throw .overloaded(
+            "the node answers \(all.limit) requests of batches already; nothing happened. Send it again a little later."
+        )
+    }
+
+    func release(_ slot: ShardQuota.Slot?) {
+        shards.release(slot)
+        all.release()
     }
 }

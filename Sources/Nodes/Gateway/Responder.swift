@@ -20,6 +20,7 @@ final class Responder: Sendable {
     /// Watches whether this process can accept more connections.
     let accepting = AcceptWatch()
     let requests: Quota
+    let batched: BatchQuota
     /// The memory of bodies being received: a single one may be large, but not all at once.
     let arrivingBytes: Quota
     let streams: StreamTable
@@ -42,6 +43,7 @@ final class Responder: Sendable {
         self.security = security
         kinds = KindNames(backend)
         requests = Quota(configuration.requestsMax)
+        batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
         shards = ShardQuota(configuration.requestsMax, backend)
@@ -67,7 +69,9 @@ final class Responder: Sendable {
     /// Whether a request is refused beyond `requestsMax`. Operators and probes must get through, and so must preflight
     /// requests, as a page cannot see why its browser's preflight failed.
     func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
-        method != .options && (target.utf8.starts(with: "/v1/entities/".utf8) || application.serves(target))
+        guard method != .options else { return false }
+        return target.utf8.starts(with: "/v1/entities/".utf8) || target.utf8.starts(with: "/v1/batch".utf8)
+            || application.serves(target)
     }
 
     // MARK: Answers
@@ -138,7 +142,8 @@ final class Responder: Sendable {
             if !operation.allowsForeignPages { try browsers.checkOrigin(head) }
             try operation.check(target.query)
             let request = APIRequest(
-                method: head.method, target: target, fields: head.headerFields, caller: caller, responder: self,
+                id: requestID, method: head.method, target: target, fields: head.headerFields, caller: caller,
+                responder: self,
                 loop: loop, readBody: body)
             if operation.body != nil { try request.checkMediaType() }
             guard operation.isLimitedByShard else { return (try await operation.handler(request), label) }
@@ -156,12 +161,17 @@ final class Responder: Sendable {
         var caller: AccessCaller?
         if let access, let role = operation.role {
             caller = try access.admit(head.headerFields.value(of: .authorization), for: role)
-            try caller?.limits.check(target, operation.scope)
+            try caller?.limits.check(
+                kind: target.kind.isEmpty ? nil : target.kind, id: target.hasID ? target.id : nil, name: target.name,
+                operation.scope)
         }
-        guard !StableName.isReserved(target.kind) else {
-            throw Failure(.unknownKind, "“\(target.kind)” is the cluster's own; GET /v1/consumers shows what it keeps")
-        }
+        try Self.checkUnreserved(target.kind)
         return caller
+    }
+
+    static func checkUnreserved(_ kind: String) throws(Failure) {
+        guard StableName.isReserved(kind) else { return }
+        throw Failure(.unknownKind, "“\(kind)” is the cluster's own; GET /v1/consumers shows what it keeps")
     }
 
     /// `OPTIONS` gets the allowed methods as an answer, other methods as an error (RFC 9110 §9.3.7).

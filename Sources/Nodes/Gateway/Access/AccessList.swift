@@ -103,10 +103,7 @@ final class AccessList: Sendable {
         guard let found = caller(with: digest) else {
             throw .unauthorized("the token is not known here, or not any more", problem: "invalid_token")
         }
-        guard found.role >= role else {
-            throw .forbidden(
-                "the token has the role \(found.role.rawValue), and this takes \(role.rawValue)", needed: role)
-        }
+        try found.require(role)
         return found
     }
 
@@ -133,6 +130,11 @@ struct AccessCaller: Hashable, Sendable {
     var role: AccessRole
     var name: String
     var limits: AccessLimits
+
+    func require(_ needed: AccessRole) throws(GatewayError) {
+        guard role < needed else { return }
+        throw .forbidden("the token has the role \(role.rawValue), and this takes \(needed.rawValue)", needed: needed)
+    }
 }
 
 extension AccessTokens {

@@ -148,12 +148,12 @@ package struct AccessLimits: Codable, Hashable, Sendable {
 
     /// Throws if the token does not allow the request. Lists that span several kinds or entities use `allows` to leave
     /// out single items.
-    func check(_ target: RequestTarget, _ scope: HTTPOperation.Scope) throws(GatewayError) {
+    func check(kind: String?, id: [UInt8]?, name: String, _ scope: HTTPOperation.Scope) throws(GatewayError) {
         guard !isEmpty else { return }
         guard scope != .cluster else { throw Self.outside("some entities, and this is about the whole cluster") }
-        if !target.kind.isEmpty { try check(kind: target.kind) }
-        if target.hasID, !allows(target.id) { throw Self.outside(ids) }
-        if let commands, scope == .erasure || scope == .command && !commands.contains(target.name) {
+        if let kind { try check(kind: kind) }
+        if let id, !allows(id) { throw Self.outside(ids) }
+        if let commands, scope == .erasure || scope == .command && !commands.contains(name) {
             throw Self.outside(
                 "the commands \(commands.joined(separator: ", "))"
                     + (scope == .erasure ? ", and does not erase entities" : ""))

@@ -55,7 +55,7 @@ struct BrowserPolicy: Sendable {
     func share(_ answer: inout Answer, with fields: HTTPFields) {
         guard let origin = allowedOrigin(in: fields) else { return }
         answer.fields[.accessControlAllowOrigin] = origin
-        answer.fields[.accessControlExposeHeaders] = "ETag, Retry-After, X-Request-ID"
+        answer.fields[.accessControlExposeHeaders] = "ETag, Idempotent-Replayed, Retry-After, X-Request-ID"
         answer.fields[.vary] = "Origin"
     }
 

@@ -29,7 +29,8 @@ extension HTTPOperation {
 extension Parameter {
     static let idempotencyKey = Parameter(
         "Idempotency-Key", in: .header,
-        "The request takes effect once under this key, and every retry gets the first answer.",
+        "The request takes effect once under this key, and every retry gets the first answer. For a command, that has "
+            + "`Idempotent-Replayed: true`.",
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
     fileprivate static let flowLimit = Parameter(
         "wait",
@@ -63,33 +64,47 @@ private func command(_ request: APIRequest) async throws -> Answer {
         kind: target.kind, entity: target.id, name: target.name, payload: try await request.body(), request: key,
         expectedRevision: revision, caller: request.caller?.name)
     command.traceparent = request.fields[.traceparent].flatMap(Traceparent.init)
-    switch CommandResponse(await request.loop.perform(.command(command)), kind: target.kind) {
-    case .replied(let receipt):
-        if let wait {
-            do throws(Failure) {
-                try await request.backend.waitForFlow(
-                    of: target.id, in: receipt.shard, at: receipt.index, timeout: .seconds(wait))
-            } catch {
-                var body = json(of: receipt)
+    let response = await request.loop.perform(.command(command))
+    // Without the kind's code, this node cannot tell a query from a command.
+    if case .failed(let failed) = response, failed.outcome != .unknown, failed.failure.code == .unknownCommand,
+        await !request.responder.kinds.names(of: target.kind).isRunning
+    {
+        do { return try await queryFromBody(request) } catch let error as Failure where error.code == .unknownQuery {}
+    }
+    var unfinished: String?
+    if let wait, case .replied(let receipt) = CommandResponse(response, kind: target.kind) {
+        do throws(Failure) {
+            try await request.backend.waitForFlow(
+                of: target.id, in: receipt.shard, at: receipt.index, timeout: .seconds(wait))
+        } catch {
+            unfinished = error.message
+        }
+    }
+    return Answer(toCommand: response, kind: target.kind, hasKey: key != nil, id: request.id, unfinished: unfinished)
+}
+
+extension Answer {
+    /// - Parameters:
+    ///   - id: the request id for an error.
+    ///   - unfinished: why the wait for the command's messages and effects ended before they did.
+    init(toCommand response: Response, kind: String, hasKey: Bool, id: String, unfinished: String? = nil) {
+        switch CommandResponse(response, kind: kind) {
+        case .replied(let receipt):
+            var body = json(of: receipt)
+            if let unfinished {
                 body.insert(
-                    contentsOf: #","unfinished":"#.utf8 + JSONValue.string(error.message).serialized(),
-                    at: body.count - 1)
-                return Answer(.accepted, encoded: body)
+                    contentsOf: #","unfinished":"#.utf8 + JSONValue.string(unfinished).serialized(), at: body.count - 1)
             }
+            self = Answer(unfinished == nil ? .ok : .accepted, encoded: body)
+        case .refused(let json, let message): self = GatewayError.refused(message, json: json).answer(requestID: id)
+        case .notCommitted(let failure): self = GatewayError(failure).answer(requestID: id)
+        case .outcomeUnknown(let failure):
+            let advice =
+                " (It came without an Idempotency-Key, so a retry would be a new command: read the entity first.)"
+            self = GatewayError.outcomeUnknown(failure.message + (hasKey ? "" : advice)).answer(requestID: id)
         }
-        return Answer(encoded: json(of: receipt))
-    case .refused(let json, let message): throw GatewayError.refused(message, json: json)
-    case .notCommitted(let failure):
-        // Without the kind's code, this node cannot tell a query from a command.
-        guard failure.code == .unknownCommand, await !request.responder.kinds.names(of: target.kind).isRunning else {
-            throw failure
-        }
-        do { return try await queryFromBody(request) } catch let error as Failure where error.code == .unknownQuery {
-            throw failure
-        }
-    case .outcomeUnknown(let failure):
-        let advice = " (It came without an Idempotency-Key, so a retry would be a new command: read the entity first.)"
-        throw GatewayError.outcomeUnknown(failure.message + (key == nil ? advice : ""))
+        // Not in the body, which stays the first answer's.
+        if response.isReplayed { fields[.idempotentReplayed] = "true" }
     }
 }
 
@@ -180,16 +195,21 @@ struct QueryDocument: Encodable {
     var revision: UInt64
 }
 
+extension QueryDocument {
+    init(_ response: Response) throws {
+        switch response {
+        case .answered(let answered): self.init(reply: JSONText(checked: answered.value), revision: answered.revision)
+        case .failed(let failed): throw failed.failure
+        case .committed, .refused, .document: throw GatewayError.unexpectedReply
+        }
+    }
+}
+
 extension APIRequest {
     /// Asks the entity in the path.
     func query(_ name: String, payload: [UInt8]) async throws -> QueryDocument {
         let query = EntityQuery(
             kind: target.kind, entity: target.id, name: name, payload: payload, consistency: try consistency())
-        switch await loop.perform(.query(query)) {
-        case .answered(let answered):
-            return QueryDocument(reply: JSONText(checked: answered.value), revision: answered.revision)
-        case .failed(let failed): throw failed.failure
-        case .committed, .refused, .document: throw GatewayError.unexpectedReply
-        }
+        return try QueryDocument(await loop.perform(.query(query)))
     }
 }

@@ -9,6 +9,8 @@ internal import Logging
 struct APIRequest: Sendable {
     typealias BodyReader = @Sendable () async throws(GatewayError) -> [UInt8]
 
+    /// As in `X-Request-ID`.
+    let id: String
     let method: HTTPRequest.Method
     let target: RequestTarget
     let fields: HTTPFields
@@ -115,6 +117,7 @@ extension HTTPField.Name {
     static let contentTypeOptions = HTTPField.Name("X-Content-Type-Options")!
     static let fetchSite = HTTPField.Name("Sec-Fetch-Site")!
     static let idempotencyKey = HTTPField.Name("Idempotency-Key")!
+    static let idempotentReplayed = HTTPField.Name("Idempotent-Replayed")!
     static let traceparent = HTTPField.Name("Traceparent")!
     static let lastEventID = HTTPField.Name("Last-Event-ID")!
     static let referrerPolicy = HTTPField.Name("Referrer-Policy")!

@@ -1,0 +1,284 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastNode
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import Synchronization
+
+extension HTTPOperation {
+    /// Needs only the role of a query: each request in it is authorized by itself.
+    static let batch = HTTPOperation(
+        .post, "/v1/batch", id: "batch", "Send up to \(Batch.requestsMax) commands and queries; not atomic",
+        role: .read, scope: .entities, label: "batch", body: .required(.record(["requests": Batch.schema])),
+        responses: Responses().errors(400, 401, 403, 413, 415, 503).adding(
+            200, "For each request, in their order, the status and body that it would get alone",
+            .record(["results": .list(of: resultSchema)])),
+        handler: { try await Batch($0).answer() })
+}
+
+private let resultSchema = JSONValue.record(
+    ["status": .integer(in: 200...599), "body": ["type": "object"]], optional: ["replayed": .flag])
+
+/// Answers `POST /v1/batch`.
+struct Batch {
+    static let requestsMax = 1_000
+    /// Of all long replies of one answer: as much as a single answer can have.
+    static let replyBytesMax = 4 << 20
+    /// Shorter replies always fit.
+    static let longReplyBytes = 1_024
+
+    fileprivate static let schema: JSONValue = [
+        "type": "array", "maxItems": .integer(Int64(requestsMax)),
+        "items": .record(
+            ["kind": .name, "id": .entityID],
+            optional: [
+                "command": .name, "query": .name, "payload": [:], "key": Parameter.idempotencyKey.schema,
+                "ifRevision": .revision,
+            ]),
+    ]
+
+    private let http: APIRequest
+
+    fileprivate init(_ http: APIRequest) { self.http = http }
+
+    fileprivate func answer() async throws -> Answer {
+        for name in [HTTPField.Name.idempotencyKey, .ifMatch, .ifNoneMatch] where http.fields[name] != nil {
+            throw GatewayError.malformed(
+                "a batch takes no \(name), and nothing happened: give each command its own “key” or “ifRevision”")
+        }
+        let texts = try Self.split(try await http.body())
+        var answers = [Answer?](repeating: nil, count: texts.count)
+        var admitted: [Admitted] = []
+        var overloaded: Set<BatchItem.Subject> = []
+        for (position, text) in texts.enumerated() {
+            var key: String?
+            do {
+                let item = try BatchItem(text)
+                key = item.key
+                let request = try request(for: item)
+                let slot = try acquireSlot(for: item.subject, unless: &overloaded)
+                admitted.append(Admitted(position: position, item: item, request: request, slot: slot))
+            } catch {
+                answers[position] = GatewayError(error).answer(requestID: key ?? http.id)
+            }
+        }
+        Self.keepOrder(of: &admitted)
+        for (sent, response) in zip(admitted, await perform(admitted)) {
+            answers[sent.position] = answer(to: sent.item, response)
+        }
+        return Answer(encoded: Self.json(of: answers.compactMap { $0 }))
+    }
+
+    // MARK: Requests
+
+    private struct Admitted {
+        var position: Int
+        var item: BatchItem
+        var request: Request
+        var slot: ShardQuota.Slot?
+    }
+
+    private static func split(_ body: [UInt8]) throws(GatewayError) -> [JSONText] {
+        var (texts, count) = ([JSONText](), 0)
+        do throws(JSONError) {
+            try JSON.read(body, isWhole: true) { json in
+                let requests = try json.member("requests")
+                try requests.forEachElement { request in
+                    count += 1
+                    let text = request.text()
+                    if count <= requestsMax { texts.append(text) }
+                }
+            }
+        } catch {
+            throw .malformed("the body cannot be read: \(error)")
+        }
+        guard count <= requestsMax else {
+            throw GatewayError(
+                .contentTooLarge, Failure.Code.tooLarge.rawValue,
+                "the batch has \(count) requests, and the limit is \(requestsMax); nothing happened. Send it in parts")
+        }
+        return texts
+    }
+
+    /// Checks what the route of a single request checks.
+    private func request(for item: BatchItem) throws -> Request {
+        let (kind, id) = (item.subject.kind, item.subject.id)
+        try http.caller?.require(item.isCommand ? .write : .read)
+        try http.caller?.limits.check(kind: kind, id: id, name: item.name, item.isCommand ? .command : .entities)
+        try Responder.checkUnreserved(kind)
+        try EntityID.validate(id)
+        let request: Request =
+            item.isCommand
+            ? .command(
+                EntityCommand(
+                    kind: kind, entity: id, name: item.name, payload: item.payload,
+                    request: try item.key.map(RequestID.init(key:)), expectedRevision: item.revision,
+                    caller: http.caller?.name))
+            : .query(
+                EntityQuery(kind: kind, entity: id, name: item.name, payload: item.payload, consistency: .linearizable))
+        if let problem = request.lengthProblem { throw problem.failure }
+        return http.fields[.traceparent].flatMap(Traceparent.init).map(request.traced) ?? request
+    }
+
+    /// - Parameter overloaded: entities with a request that found no slot. Their later ones would overtake it.
+    private func acquireSlot(for subject: BatchItem.Subject, unless overloaded: inout Set<BatchItem.Subject>)
+        throws(GatewayError) -> ShardQuota.Slot?
+    {
+        guard overloaded.isEmpty || !overloaded.contains(subject) else {
+            throw .overloaded(
+                "an earlier request for this entity found no room; nothing happened. Send both again a little later.")
+        }
+        do throws(GatewayError) { return try http.responder.batched.acquire(subject.kind, subject.id) } catch {
+            overloaded.insert(subject)
+            throw error
+        }
+    }
+
+    /// A command without a key gets a number in the node's session, and may have to wait for that. So it gets a random
+    /// key instead if a request that needs no number follows it, and could overtake it.
+    private static func keepOrder(of admitted: inout [Admitted]) {
+        func needsNumber(_ sent: Admitted) -> Bool { sent.item.isCommand && sent.item.key == nil }
+        guard admitted.contains(where: needsNumber) else { return }
+        var followed: Set<BatchItem.Subject> = []
+        for position in admitted.indices.reversed() {
+            let sent = admitted[position]
+            if !needsNumber(sent) {
+                followed.insert(sent.item.subject)
+            } else if followed.contains(sent.item.subject), case .command(var command) = sent.request {
+                command.request = .key(Array(UniqueID.random().description.utf8))
+                admitted[position].request = .command(command)
+            }
+        }
+    }
+
+    /// Hands all requests to the node at once. Each frees its slot as it ends, so a slow shard holds only its own.
+    private func perform(_ admitted: [Admitted]) async -> [Response] {
+        guard !admitted.isEmpty else { return [] }
+        let quota = http.responder.batched
+        return await withCheckedContinuation { continuation in
+            let responses = BatchResponses(count: admitted.count, continuation)
+            let requests = admitted.enumerated().map { [quota] position, sent in
+                let completion: @Sendable (Response) -> Void = { [slot = sent.slot] response in
+                    quota.release(slot)
+                    responses.set(response, at: position)
+                }
+                return (request: sent.request, completion: completion)
+            }
+            http.backend.perform(together: requests, timeout: http.timeout)
+        }
+    }
+
+    // MARK: Results
+
+    private func answer(to item: BatchItem, _ response: Response) -> Answer {
+        if item.isCommand {
+            return Answer(
+                toCommand: response, kind: item.subject.kind, hasKey: item.key != nil, id: item.key ?? http.id)
+        }
+        do { return Answer(json: try QueryDocument(response)) } catch {
+            return GatewayError(error).answer(requestID: http.id)
+        }
+    }
+
+    private static func json(of answers: [Answer]) -> [UInt8] {
+        JSON.object { json in
+            json.array("results", answers) { json, answer in
+                json.object { json in
+                    json.member("status", answer.status.code)
+                    if case .bytes(let body) = answer.body { json.member("body", JSONText(checked: body)) }
+                    if answer.fields.contains(.idempotentReplayed) { json.member("replayed", true) }
+                }
+            }
+        }
+    }
+}
+
+/// A command or query, as a batch lists it.
+private struct BatchItem {
+    struct Subject: Hashable {
+        var kind: String
+        var id: [UInt8]
+    }
+
+    var subject: Subject
+    var isCommand: Bool
+    var name: String
+    var payload: [UInt8]
+    var key: String?
+    var revision: UInt64?
+
+    /// Refuses unknown members: a misspelt key or revision must not be ignored.
+    init(_ text: JSONText) throws(GatewayError) {
+        do throws(JSONError) { self = try JSON.read(text.bytes, isWhole: true, BatchItem.init(json:)) } catch {
+            throw .malformed("the request cannot be read: \(error)")
+        }
+    }
+
+    private init(json: JSONReader) throws {
+        subject = Subject(kind: try json.member("kind").string(), id: Array(try json.member("id").string().utf8))
+        let (command, query) = (try json.optionalMember("command"), try json.optionalMember("query"))
+        name = try (command ?? query)?.string() ?? ""
+        guard !name.isEmpty, command == nil || query == nil else {
+            throw JSONError(.invalidValue, "it must name either a “command” or a “query”")
+        }
+        isCommand = command != nil
+        payload = try json.optionalMember("payload")?.text().bytes ?? []
+        key = try json.optionalMember("key")?.string()
+        revision = try json.optionalMember("ifRevision")?.uint64()
+        guard isCommand || (key == nil && revision == nil) else {
+            throw JSONError(.invalidValue, "a query takes neither “key” nor “ifRevision”")
+        }
+        if let key, !key.isVisibleASCII || !Limits.requestKeyBytes.contains(key.utf8.count) {
+            throw JSONError(
+                .invalidValue, "must be 1 to \(Limits.requestKeyBytes.upperBound) visible ASCII characters", path: "key"
+            )
+        }
+    }
+}
+
+/// Collects the node's responses to a batch, within `Batch.replyBytesMax`.
+private final class BatchResponses: Sendable {
+    private struct State {
+        var responses: [Response?]
+        var open: Int
+        var longBytes = 0
+    }
+
+    private let state: Mutex<State>
+    private let continuation: CheckedContinuation<[Response], Never>
+
+    init(count: Int, _ continuation: CheckedContinuation<[Response], Never>) {
+        state = Mutex(State(responses: Array(repeating: nil, count: count), open: count))
+        self.continuation = continuation
+    }
+
+    func set(_ response: Response, at position: Int) {
+        let length =
+            switch response {
+            case .committed(let committed): committed.reply.count
+            case .answered(let answered): answered.value.count
+            case .refused(let refused): refused.json.count + refused.message.utf8.count
+            case .failed, .document: 0
+            }
+        let bytes = length > Batch.longReplyBytes ? length : 0
+        let all: [Response]? = state.withLock { state in
+            let fits = state.longBytes + bytes <= Batch.replyBytesMax
+            if fits { state.longBytes += bytes }
+            state.responses[position] = fits ? response : .failed(Self.tooLarge(response))
+            state.open -= 1
+            return state.open == 0 ? state.responses.compactMap { $0 } : nil
+        }
+        if let all { continuation.resume(returning: all) }
+    }
+
+    private static func tooLarge(_ response: Response) -> RequestFailure {
+        let reason = "does not fit the \(Batch.replyBytesMax) bytes that a batch's replies may have"
+        guard case .committed = response else {
+            return RequestFailure(.invalid, .tooLarge, "the reply \(reason); nothing happened. Send it alone.")
+        }
+        return RequestFailure(
+            .unknown, .tooLarge,
+            "the command took effect, but its reply \(reason). Send it again with the same key to get the reply.")
+    }
+}
