@@ -62,7 +62,8 @@ package struct CrashTestReport: Encodable, Sendable {
                 + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : ""))
         lines.append(
             "operations:      \(operations) answered (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
-                + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome; \(resent) sent again")
+                + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome")
+        if resent > 0 { lines.append("repeat check:    \(counted(resent, "answered increment")) repeated on purpose") }
         for (fault, gap) in writeGapMilliseconds.sorted(by: { $0.key < $1.key }) {
             let byShard = writeGapByShardMilliseconds[fault].map { "; by shard \(text($0))" } ?? ""
             lines.append("write gap:       \(fault): \(text(gap))\(byShard)")
@@ -71,7 +72,7 @@ package struct CrashTestReport: Encodable, Sendable {
             lines.append("HTTP answers:    \(fault), by nodes not struck, the slowest of each: \(text(spread))")
         }
         if let startMilliseconds { lines.append("start to ready:  \(text(startMilliseconds))") }
-        if !attemptsUnanswered.isEmpty { lines.append("retried:         " + text(attemptsUnanswered, separator: "; ")) }
+        if !attemptsUnanswered.isEmpty { lines.append("failed attempts: " + text(attemptsUnanswered, separator: "; ")) }
         lines.append("linearizable:    \(counted(entitiesJudged, "entity", "entities")) judged")
         lines.append("replicas:        \(replicasCompared) compared, \(entriesCompared) entries equal")
         if flips.made > 0 {
