@@ -161,7 +161,7 @@ struct CounterTests {
             String(decoding: try JSON.encode(Counter.Event.incremented(by: 10)), as: UTF8.self)
                 == #"{"incremented":{"by":10}}"#)
         #expect(String(decoding: try JSON.encode(Counter.Increment(by: -3)), as: UTF8.self) == #"{"by":-3}"#)
-        #expect(Counter.commands.listed.map(\.name) == ["increment"])
+        #expect(Counter.commands.listed.map(\.name) == ["increment", "add", "set", "expire"])
         #expect(Counter.queries.listed.map(\.name) == ["balance"])
         #expect(Counter.kind == "counter")
     }

@@ -142,6 +142,10 @@ package struct TimerOrder: Codable, Hashable, Sendable {
     package var schedule: Schedule?
     package var command: String
     package var payload: JSONText
+    /// Whether a pending timer of that name stays instead. Never recorded: the owner leaves the action out then.
+    package var unlessPending = false
+
+    private enum CodingKeys: String, CodingKey { case name, after, every, schedule, command, payload }
 }
 
 package struct EffectOrder: Codable, Hashable, Sendable {

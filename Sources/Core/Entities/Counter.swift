@@ -3,7 +3,9 @@ public import HoldfastJSON
 /// The built-in kind: a sum of increments. Written as an application would write it.
 public struct Counter: Entity, Hashable {
     public static let kind = "counter"
-    public static let commands: Commands<Self> = ["increment": Increment.self]
+    public static let commands: Commands<Self> = [
+        "increment": Increment.self, "add": Add.self, "set": SetBalance.self, "expire": Expire.self,
+    ]
     public static let queries: Queries<Self> = ["balance": Balance.self]
 
     /// The sum of all increments.
@@ -23,12 +25,13 @@ public struct Counter: Entity, Hashable {
         }
     }
 
-    /// Adds `by`, which may be negative, and replies with the new balance.
+    /// Adds `by`, which may be negative, and replies with the new balance. ``Add`` has limits and an expiry.
     public struct Increment: Command, Hashable {
         /// The amount; may be negative.
         public var by: Int64
 
-        /// True, as it will never get another member, and callers of release 0.1 may send some.
+        /// True, as it will never get another member, and callers of release 0.1 may send some. The members of
+        /// ``Add`` are refused all the same.
         public static let ignoresUnknownMembers = true
 
         /// Adds `by`.
@@ -102,7 +105,14 @@ extension Counter.Event: DirectJSON {
 }
 
 extension Counter.Increment: DirectJSON {
-    public init(json: JSONReader) throws { by = try json.member("by").int64() }
+    public init(json: JSONReader) throws {
+        by = try json.member("by").int64()
+        for name in ["min", "max", "expiresIn"] where try json.optionalMember(name) != nil {
+            throw Failure(
+                .unknownMember,
+                "increment has no member “\(name)”, and nothing happened. Send the command “add”, which has it")
+        }
+    }
 
     public static func recognize(_ json: [UInt8]) -> Counter.Increment? {
         JSONReader.int64(in: json, after: #"{"by":"#, before: "}").map(Counter.Increment.init)

@@ -106,6 +106,17 @@ extension Decision {
         }
     }
 
+    /// Sends this entity a command once after a delay, which the first of several decisions can start.
+    ///
+    /// - Parameter unlessPending: whether a timer of that name that has not fired yet keeps its time and command. In a
+    ///   cluster that was upgraded from release 0.3, the decision fails until `holdfast cluster finalize`.
+    public func after<C: Command>(_ delay: Duration, as name: String, send command: C, unlessPending: Bool) -> Decision
+    where C.Target.Event == Event {
+        setting(name, command) { order throws(Failure) in
+            (order.after, order.unlessPending) = (max(0, delay.wholeMilliseconds), unlessPending)
+        }
+    }
+
     /// Sends this entity a command whenever a cron expression is due in a time zone.
     ///
     /// ```swift

@@ -335,6 +335,7 @@ private func read<Message>(
     do throws(JSONError) {
         return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: isWhole)
     } catch {
+        if let failure = error.cause as? Failure, failure.code == .unknownMember { throw failure }
         if error.code == .unknownMember {
             throw Failure(
                 .unknownMember,

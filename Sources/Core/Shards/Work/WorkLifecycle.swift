@@ -169,6 +169,10 @@ extension ShardMachine {
             record.details!.metadata = try write(metadata, RecordMetadata.coder, as: "the caller's name")
         }
         guard !proposal.actions.isEmpty else { return }
+        if proposal.actions.contains(where: \.isTimerUnlessPending) {
+            proposal.actions = try keepingPendingTimers(proposal.actions, of: command, floor: floor)
+            guard !proposal.actions.isEmpty else { return }
+        }
         try checkRoom(for: proposal.actions, of: command, floor: floor)
         // A follow-up continues its item's flow. Every other command begins one.
         let flow =
@@ -194,6 +198,43 @@ extension ShardMachine {
         }
         record.details!.actions = try write(
             proposal.actions, as: "the list of messages, timers and effects of \(command.name)")
+    }
+
+    /// The actions without the timers that give way to a pending one.
+    ///
+    /// Needs format 4: older entries confuse the timers of ids that Swift calls equal, and an owner of release 0.3
+    /// would park a counter's expiry, whose command it does not know.
+    @inline(never)
+    private func keepingPendingTimers(_ actions: [Action], of command: CommandRequest, floor: UInt32) throws(Failure)
+        -> [Action]
+    {
+        guard floor >= FormatVersion.fourth else {
+            throw Failure(
+                .init("format-holdout"),
+                "\(command.name) sets an expiry or timer that nodes of release 0.3 cannot keep; nothing happened. "
+                    + "Upgrade all nodes, run `holdfast cluster finalize`, and send it again")
+        }
+        var isSet: [TimerKey: Bool] = [:]
+        return actions.compactMap { action in
+            guard let key = TimerKey(action, of: command.entity) else { return action }
+            guard case .timer(var order) = action else {
+                isSet[key] = false
+                return action
+            }
+            let wasSet = isSet.updateValue(true, forKey: key) ?? isPending(key, after: command)
+            if order.unlessPending, wasSet { return nil }
+            order.unlessPending = false
+            return .timer(order)
+        }
+    }
+
+    /// Whether a timer will still fire by itself once all proposals and this command are committed.
+    private func isPending(_ key: TimerKey, after command: CommandRequest) -> Bool {
+        guard changingTimers[key] == nil else { return newestTimer(key) != nil }
+        guard let item = work.timer(key), case .timer(let order) = item.order else { return false }
+        if let settlement = settling[item.id] { return settlement == .retry }
+        let isFiring = completing.contains(item.id) || command.work == item.id
+        return item.parked == nil && (!isFiring || order.every != nil || order.schedule != nil)
     }
 
     /// A timer as of the newest proposal; nil if it is not set. A parked one has no due time.
@@ -298,5 +339,11 @@ extension ShardMachine {
         }
         // A later action of the same entry may have ended an item that an earlier one added.
         for item in added where work[item.id] === item { schedule!.add(item) }
+    }
+}
+
+extension Action {
+    fileprivate var isTimerUnlessPending: Bool {
+        if case .timer(let order) = self { order.unlessPending } else { false }
     }
 }

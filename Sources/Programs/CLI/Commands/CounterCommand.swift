@@ -6,8 +6,8 @@ import HoldfastOperations
 struct CounterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "counter",
-        abstract: "Increment and read the built-in counters.",
-        subcommands: [CounterIncrement.self, CounterGet.self])
+        abstract: "Change and read the built-in counters.",
+        subcommands: [CounterIncrement.self, CounterSet.self, CounterGet.self])
 }
 
 struct CounterIncrement: AsyncParsableCommand {
@@ -15,6 +15,9 @@ struct CounterIncrement: AsyncParsableCommand {
         commandName: "increment",
         abstract: "Add to a counter and print its new value.",
         discussion: """
+            A step that would cross --min or --max is refused with exit code 65, and changes nothing. For 100 calls a \
+            minute: counter increment alice --max 100 --expires-in 60
+
             An increment that is repeated with the same --request-id counts once, and prints its first result. Ids \
             are remembered for at least ten minutes, and as long as they are among the last 100,000 of their shard.
             """)
@@ -28,23 +31,80 @@ struct CounterIncrement: AsyncParsableCommand {
         transform: WholeNumber.option)
     var by: Int64 = 1
 
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("Refuse a negative amount if the value would end below this.", valueName: "n"),
+        transform: WholeNumber.option)
+    var min: Int64?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("Refuse a positive amount if the value would end above this.", valueName: "n"),
+        transform: WholeNumber.option)
+    var max: Int64?
+
+    @Option(
+        number: "Return the value to 0 after this many seconds, unless an expiry is pending.",
+        in: Counter.Add.expiryRange)
+    var expiresIn: Int64?
+
+    @OptionGroup var sender: CounterSender
+
+    func validate() throws {
+        if let min, let max, min > max { throw ValidationError("--min is \(min), which is above --max, \(max).") }
+    }
+
+    func run() async throws {
+        // Nodes of release 0.3 know only `increment`, and a key from then belongs to that command.
+        guard min != nil || max != nil || expiresIn != nil else {
+            return try await sender.send(Counter.Increment(by: by), to: id)
+        }
+        try await sender.send(Counter.Add(by: by, min: min, max: max, expiresIn: expiresIn), to: id)
+    }
+}
+
+struct CounterSet: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set",
+        abstract: "Set a counter and print its value before.",
+        discussion: "It cancels an expiry.")
+
+    @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    var id: String
+
+    /// A list, as the parser would otherwise take a negative number for an option.
+    @Argument(parsing: .allUnrecognized, help: ArgumentHelp("The new value; may be negative.", valueName: "n"))
+    var words: [String]
+
+    @OptionGroup var sender: CounterSender
+
+    func run() async throws {
+        guard words.count == 1, let value = WholeNumber.parse(words[0], as: Int64.self) else {
+            throw CommandFailure.usage("“\(words.joined(separator: " "))” is not one whole number of 64 bits")
+        }
+        try await sender.send(Counter.SetBalance(to: value), to: id)
+    }
+}
+
+/// The options of the commands that change a counter.
+struct CounterSender: ParsableArguments {
     @OptionGroup var options: SendOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
-    func run() async throws {
+    /// Prints the reply.
+    func send<C: Command<Counter>>(_ command: C, to id: String) async throws where C.Reply == Int64 {
         let entity = try EntityID(id)
         let request = options.makeRequestID()
         do {
             let receipt = try await cluster.withCluster { cluster in
                 let counters = try await cluster.entities(Counter.self, timeout: self.cluster.limit)
-                return try await counters[entity].send(
-                    Counter.Increment(by: by), requestID: request, ifRevision: options.revision)
+                return try await counters[entity].send(command, requestID: request, ifRevision: options.revision)
             }
             output.show(
                 EntityReport(entity: id, value: receipt.reply, requestID: request, receipt: ReceiptLine(receipt)),
                 text: "\(receipt.reply)")
-        } catch let error as CommandError<Counter.Overflow> {
+        } catch let error as CommandError<C.Refusal> {
             throw CommandFailure(error, requestID: request)
         } catch let failure as Failure {
             throw CommandFailure(failure, requestID: request)
@@ -55,23 +115,40 @@ struct CounterIncrement: AsyncParsableCommand {
 struct CounterGet: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
-        abstract: "Print a counter's value.",
-        discussion: "A counter without events is 0.")
+        abstract: "Print the values of counters.",
+        discussion: """
+            A counter without events is 0. For several counters, each line has id and value, separated by a tab; they \
+            are not read as of one moment.
+            """)
 
-    @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
-    var id: String
+    @Argument(help: ArgumentHelp("The counters, each 1 to 512 bytes of UTF-8.", valueName: "id"))
+    var ids: [String]
 
     @OptionGroup var options: ReadOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
+    /// Reads under way.
+    private static let readsMax = 256
+
     func run() async throws {
-        let entity = try EntityID(id)
+        let entities = try ids.map { try EntityID($0) }
         try await cluster.withCluster { cluster in
             let counters = try await cluster.entities(Counter.self, timeout: self.cluster.limit)
-            let (counter, revision) = try await counters[entity].state(consistency: options.consistency)
-            output.show(
-                EntityReport(entity: id, value: counter.balance, revision: revision), text: "\(counter.balance)")
+            for start in stride(from: 0, to: ids.count, by: Self.readsMax) {
+                let positions = start..<min(start + Self.readsMax, ids.count)
+                let reads = positions.map { position in Task { try await read(counters[entities[position]]) } }
+                for (id, read) in zip(ids[positions], reads) {
+                    let (counter, revision) = try await read.value
+                    output.show(
+                        EntityReport(entity: id, value: counter.balance, revision: revision),
+                        text: (ids.count > 1 ? Printable.text(id) + "\t" : "") + "\(counter.balance)")
+                }
+            }
         }
+    }
+
+    private func read(_ counter: EntityReference<Counter>) async throws -> (state: Counter, revision: UInt64) {
+        try await counter.state(consistency: options.consistency)
     }
 }

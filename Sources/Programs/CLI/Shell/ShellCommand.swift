@@ -96,7 +96,8 @@ struct ShellInterpreter {
 
     private static let counters = """
         get ID               the counter's value
-        increment ID [BY]    adds 1, or BY
+        increment ID [BY [REQUEST-ID]]
+                             adds 1, or BY; a repeated request id counts once
 
         """
     private static let help = """
@@ -130,8 +131,10 @@ struct ShellInterpreter {
             let balance = try await counter(arguments[0]).ask(Counter.Balance())
             output.show(["balance": balance], text: "\(balance)")
         case "increment" where Self.hasCounters:
-            try require(1...2, "increment ID [BY]")
-            try await increment(arguments[0], by: arguments.count > 1 ? arguments[1] : "1")
+            try require(1...3, "increment ID [BY [REQUEST-ID]]")
+            try await increment(
+                arguments[0], by: arguments.count > 1 ? arguments[1] : "1",
+                requestID: arguments.count > 2 ? arguments[2] : nil)
         case "state":
             try require(2...2, "state KIND ID")
             let (state, _) = try await entity(arguments).state(.linearizable)
@@ -170,12 +173,12 @@ struct ShellInterpreter {
         try await cluster.entities(Counter.self, timeout: timeout)[id]
     }
 
-    private func increment(_ id: String, by text: String) async throws {
+    private func increment(_ id: String, by text: String, requestID: String?) async throws {
         guard let amount = WholeNumber.parse(text, as: Int64.self) else {
             throw CommandFailure.usage("“\(text)” is not a whole number of 64 bits")
         }
         // The same id for all attempts, so that the command takes effect once.
-        let requestID = UniqueID.random().description
+        let requestID = requestID ?? UniqueID.random().description
         do {
             let receipt = try await counter(id).send(Counter.Increment(by: amount), requestID: requestID)
             output.show(["balance": receipt.reply], text: "\(receipt.reply)")
