@@ -37,7 +37,8 @@ package struct ErrorCode: Sendable {
         ),
         ErrorCode(
             "bad-expression", 400, [64],
-            "A list's `where` or `select` is not an SQLite expression, or uses a forbidden feature."),
+            "An expression of a list or aggregate is not SQLite, or uses a forbidden feature; or a sum would not be exact."
+        ),
         ErrorCode(
             "blind-spot crash-test crash-test-failed demo disk mutation-missed no-mutations process rule-broken sqlite",
             nil,
@@ -51,6 +52,7 @@ package struct ErrorCode: Sendable {
             "Another reader has the consumer's name, or somebody has reset it: begin to read again."),
         ErrorCode(
             "corrupt", nil, [74, 1], "A checksum is wrong, or data is missing: restore a backup, or run `node repair`."),
+        ErrorCode("count-mismatch", 409, [65], "Another number of entities match than were to be erased: count again."),
         ErrorCode("cut-broken", 503, [69], "A shard changed its owner during a backup: try again."),
         ErrorCode("dev", nil, [69], "`dev` could not build the program or start a node."),
         ErrorCode("disk-full", 503, [69], "The owner's disk is full: free space."),

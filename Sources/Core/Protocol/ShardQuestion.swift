@@ -14,6 +14,8 @@ public struct ShardQuestion: Hashable, Sendable {
     package var workFilter: WorkFilter?
     /// The idempotency key of `.erase`, from wire version 4 on.
     package var requestKey: [UInt8]?
+    /// `.erase` is refused unless the entity is at this revision. Only sent from format floor 4 on.
+    package var expectedRevision: UInt64?
 
     public enum Topic: Hashable, Sendable {
         /// Entities, as an `EntityPage`.
@@ -60,17 +62,34 @@ public struct ShardQuestion: Hashable, Sendable {
 package enum ListParameter: String, CaseIterable, Sendable {
     case condition = "where"
     case select, prefix
+    case order = "order-by"
+    /// With any text: the page is an `Aggregate`, of which the next three are parts.
+    case count
+    case sum, min, max
+    /// With any text: the page has no states, and its revisions are those that `expectedRevision` is compared with.
+    case revisions
 
     package var summary: String {
         switch self {
         case .condition: "An SQLite expression over id, revision and state: state->>'balance' < 10"
         case .select: "What to return in place of each state: members, as in title,free, or an SQLite expression."
         case .prefix: "Only ids that begin with it."
+        case .order: "Return only the first entities by this member or SQLite expression, as in: balance desc"
+        case .sum: "The member or SQLite expression to add up; an integer for each entity."
+        case .min: "The member or SQLite expression whose least value is wanted."
+        case .max: "The member or SQLite expression whose greatest value is wanted."
+        case .count, .revisions: "Only between nodes and native clients."
         }
     }
 
+    /// Refuses an empty text, which would count as none. It may come from a variable that is not set.
+    package func require(_ text: String?) throws(Failure) {
+        guard text?.isEmpty == true else { return }
+        throw Failure(.malformed, "`\(rawValue)` is empty; nothing happened. Give it a value, or leave it out")
+    }
+
     /// Those that leave the states' type as it is, which typed clients offer.
-    package static let filters: [ListParameter] = allCases.filter { $0 != .select }
+    package static let filters: [ListParameter] = [.condition, .prefix]
     /// Those that travel in `EntitySelection.condition`; the prefix has a field of its own.
     package static let packed: [ListParameter] = allCases.filter { $0 != .prefix }
 }
@@ -85,7 +104,7 @@ public struct EntitySelection: Hashable, Sendable {
     /// Only ids that begin with these bytes.
     public var prefix: [UInt8]
     /// An SQLite expression over `id`, `revision` and `state`; empty for all. Further parameters of the list may follow,
-    /// each after a zero byte, so that nodes of release 0.2 forward them, and refuse them as owners.
+    /// each after a zero byte, so that older nodes forward them, and refuse them as owners.
     public var condition: String
     /// The most entities; a page may have fewer.
     public var limit: UInt32
@@ -132,6 +151,10 @@ public struct EntityPage: Codable, Hashable, Sendable {
     public var entities: [ListedEntity]
     /// The last id that was looked at; nil if there are no more.
     public var next: String?
+    /// With `order-by`: each entity's value. The entities are then the first in that order, of those that were looked at.
+    package var keys: [JSONValue]?
+    /// With `count`, in place of the entities.
+    package var aggregate: Aggregate?
 
     public init(entities: [ListedEntity], next: String?) {
         self.entities = entities
@@ -182,6 +205,10 @@ extension ByteWriter {
         writeShort(question.kind)
         write(question.shard)
         write(question.consistency)
+        if let revision = question.expectedRevision {
+            write(UInt8(14))
+            write(revision)
+        }
         if let key = question.requestKey {
             write(UInt8(13))
             writeShort(key)
@@ -251,12 +278,14 @@ extension ByteReader {
         let (kind, shard) = (try readShortString(), try read(UInt32.self))
         let consistency = try readConsistency()
         var tag = try read(UInt8.self)
+        let revision = tag == 14 ? try read(UInt64.self) : nil
+        if revision != nil { tag = try read() }
         let key = tag == 13 ? try readShort() : nil
         if key != nil { tag = try read() }
         let filter = tag == 12 ? try WorkFilter(from: &self) : nil
         let topic = try readTopic(filter == nil ? tag : try read())
         var question = ShardQuestion(kind: kind, shard: shard, topic: topic, consistency: consistency)
-        (question.workFilter, question.requestKey) = (filter, key)
+        (question.workFilter, question.requestKey, question.expectedRevision) = (filter, key, revision)
         return question
     }
 

@@ -59,6 +59,23 @@ extension EntityReference {
         return state
     }
 
+    /// The entity's state after all events that were recorded up to a time, and its revision then.
+    ///
+    /// The times are the shard's, as in `RecordedEvent.recordedAt`. A future time gives the current state.
+    /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on.
+    /// - Complexity: all events up to that time, unless there are no later ones.
+    public func state(asOf time: Moment) async throws(Failure) -> (state: E, revision: UInt64) {
+        var state = E()
+        let past = try await PastState(of: E.kind, bytes, at: time, channel, timeout: timeout).read {
+            (stored) throws(Failure) in
+            for part in try decode(stored) { state.apply(part.event) }
+        }
+        guard let json = past.state else { return (state, past.revision) }
+        do throws(JSONError) { return (try JSON.decode(E.self, from: json), past.revision) } catch {
+            throw Failure(.unreadableReply, "the state is not a \(E.self): \(error)")
+        }
+    }
+
     private func history(after revision: UInt64, _ consistency: ReadConsistency) -> EntityHistory {
         EntityHistory(
             kind: E.kind, entity: bytes, after: revision, limit: EntityHistory.limitMax, consistency: consistency)

@@ -189,16 +189,28 @@ extension KindQuestions {
             if case .failed(let failed) = traces, failed.failure.code == .tooLarge {
                 throw .tooLongToErase(floor: FormatVersion.third)
             }
-            var question = ShardQuestion(
-                kind: kind, shard: UInt32(home), topic: .erase(id.bytes, traces: try traces.body()))
-            question.requestKey = key.map { Array($0.utf8) }
             do throws(Failure) {
-                return (ShardID(kind: kind, number: home), try await ask(.shard(question)).decoded())
+                let receipt = try await erase(id.bytes, in: home, traces: try traces.body(), key: key)
+                return (ShardID(kind: kind, number: home), receipt)
             } catch {
                 // An owner of release 0.3 has had so many new entries meanwhile that it cannot complete the traces.
                 guard error.code == .conflict, !Task.isCancelled else { throw error }
             }
         }
+    }
+
+    func erase(_ entity: [UInt8], in shard: Int, traces: [UInt8], key: String? = nil, ifRevision: UInt64? = nil)
+        async throws(Failure) -> ErasureReceipt
+    {
+        var question = ShardQuestion(kind: kind, shard: UInt32(shard), topic: .erase(entity, traces: traces))
+        (question.requestKey, question.expectedRevision) = (key.map { Array($0.utf8) }, ifRevision)
+        return try await ask(.shard(question)).decoded()
+    }
+
+    /// The cluster's format floor.
+    func format() async throws(Failure) -> UInt32 {
+        let status: ClusterStatus = try await ask(.cluster(.status)).decoded()
+        return status.format ?? 0
     }
 
     /// The progress of an erasure.

@@ -98,9 +98,45 @@ extension EntityCollection {
         select: String, as type: Value.Type, prefix: String = "", where condition: String = "", limit: Int = 100,
         after cursor: String? = nil
     ) async throws(Failure) -> SelectedList<Value> {
-        let page = try await questions().list(
-            [.prefix: prefix, .condition: condition, .select: select], after: cursor,
-            limit: min(max(limit, 1), 1_024))
+        try await list(
+            [.prefix: prefix, .condition: condition, .select: select], after: cursor, limit: min(max(limit, 1), 1_024))
+    }
+
+    /// The first entities in an order, from all shards.
+    ///
+    /// ```swift
+    /// let topTen = try await counters.list(orderBy: "balance desc", limit: 10)
+    /// ```
+    /// - Parameters:
+    ///   - order: a stored member or an SQLite expression, then perhaps `asc` or `desc`. Null comes last, and ties go by
+    ///     the bytes of the ids.
+    ///   - prefix: only ids that begin with it.
+    ///   - condition: an SQLite expression over `id`, `revision` and `state`, which is JSON.
+    ///   - limit: the most entities, 1 to 1,024.
+    /// - Throws: `.badExpression`; `.quarantined` if a state cannot be read; and why a shard does not answer.
+    public func list(orderBy order: String, prefix: String = "", where condition: String = "", limit: Int)
+        async throws(Failure) -> [EntityList<E>.Item]
+    {
+        try await list(select: "", as: E.self, orderBy: order, prefix: prefix, where: condition, limit: limit).map {
+            EntityList<E>.Item(id: $0.id, revision: $0.revision, state: $0.state)
+        }
+    }
+
+    /// Like ``list(orderBy:prefix:where:limit:)``, but the shards' owners send only a part of each state.
+    public func list<Value: Decodable & Sendable>(
+        select: String, as type: Value.Type, orderBy order: String, prefix: String = "", where condition: String = "",
+        limit: Int
+    ) async throws(Failure) -> [SelectedList<Value>.Item] {
+        try ListParameter.order.require(order)
+        let query: ListQuery = [.prefix: prefix, .condition: condition, .select: select, .order: order]
+        return try await list(query, after: nil, limit: limit).items
+    }
+
+    private func list<Value: Decodable & Sendable>(_ query: ListQuery, after cursor: String?, limit: Int)
+        async throws(Failure) -> SelectedList<Value>
+    {
+        let (type, select) = (Value.self, query[.select] ?? "")
+        let page = try await questions().list(query, after: cursor, limit: limit)
         var items: [SelectedList<Value>.Item] = []
         for entity in page.entities {
             do throws(JSONError) {
@@ -151,9 +187,16 @@ extension KindQuestions {
     /// Entities by shard, and within a shard by the bytes of their ids; each page is current for its shard.
     ///
     /// If few entities match, a page may have fewer than `limit`, or none, and still not be the last: see `next`.
+    /// With `order-by` there is only one page.
     package func list(_ query: ListQuery, after: String?, limit: Int) async throws(Failure) -> ListPage {
-        guard !ListParameter.packed.contains(where: { query[$0]?.utf8.contains(0) ?? false }) else {
-            throw Failure(.badExpression, "the expression cannot be used: it has a zero byte in it")
+        if !query[.order, default: ""].isEmpty {
+            guard after == nil, (1...Int(EntitySelection.limitMax)).contains(limit) else {
+                throw Failure(
+                    .malformed,
+                    "a list with `order-by` is one page: it needs a limit from 1 to \(EntitySelection.limitMax), and "
+                        + "takes no `after`. For later entities, narrow it with `where`")
+            }
+            return ListPage(entities: try await first(limit, of: query))
         }
         var cursor = try after.map { (text) throws(Failure) in try ListCursor(text, shards: shards) } ?? .start
         let end = ContinuousClock.now + Self.pageTime
@@ -162,17 +205,11 @@ extension KindQuestions {
         var last = cursor
         while cursor.shard < shards {
             // One more than wanted, to know whether there are more.
-            let selection = EntitySelection(
-                query, after: cursor.id, limit: UInt32(clamping: limit - page.entities.count + 1))
+            let wanted = limit - page.entities.count + 1
             let found: EntityPage
-            do throws(Failure) { found = try await entities(in: cursor.shard, selection) } catch {
-                // Release 0.2 reads all parameters as one expression.
-                if error.code == .badExpression, error.message.contains("it has a zero byte") {
-                    throw Failure(
-                        .badExpression,
-                        "the owner of \(kind)/\(cursor.shard) runs release 0.2, which has no `select`: upgrade it first"
-                    )
-                }
+            do throws(Failure) {
+                found = try await self.page(of: query, in: cursor.shard, after: cursor.id, limit: wanted)
+            } catch {
                 // Return what has been found; the next page reports the error.
                 guard !page.entities.isEmpty, error.code != .badExpression else { throw error }
                 page.next = cursor.description
@@ -196,6 +233,21 @@ extension KindQuestions {
             }
         }
         return page
+    }
+
+    /// One page from a shard's owner.
+    func page(of query: ListQuery, in shard: Int, after: [UInt8], limit: Int) async throws(Failure) -> EntityPage {
+        guard !ListParameter.packed.contains(where: { query[$0]?.utf8.contains(0) ?? false }) else {
+            throw Failure(.badExpression, "the expression cannot be used: it has a zero byte in it")
+        }
+        let selection = EntitySelection(query, after: after, limit: UInt32(clamping: limit))
+        do throws(Failure) { return try await entities(in: shard, selection) } catch {
+            // An older owner takes the parameters that it does not know as a part of the last one that it knows.
+            guard error.code == .badExpression, error.message.contains("it has a zero byte") else { throw error }
+            let isSelect = selection.query.keys.allSatisfy { $0 == .condition || $0 == .select }
+            let release = isSelect ? "0.2, which has no `select`" : "0.3 or older, which cannot sort or aggregate"
+            throw Failure(.badExpression, "the owner of \(kind)/\(shard) runs release \(release): upgrade it first")
+        }
     }
 
     /// After this time a page ends with what it has.

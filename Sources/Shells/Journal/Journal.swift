@@ -154,12 +154,13 @@ public final class Journal: Sendable {
     /// See `JournalReader.entities`.
     public func entities(
         _ group: GroupID, _ selection: EntitySelection, changed: [EntityRow], quarantined: Set<[UInt8]> = [],
-        isWanted: @escaping @Sendable () -> Bool = { true },
+        stale: StaleStates = StaleStates(), isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<Result<EntityPage, ConditionError>, JournalError>) -> Void
     ) {
         listReads.run(completion) { reader throws(JournalError) in
             guard isWanted() else { return .success(EntityPage(entities: [], next: nil)) }
-            return try reader.entities(group, selection, changed: changed, quarantined: quarantined, isWanted: isWanted)
+            return try reader.entities(
+                group, selection, changed: changed, quarantined: quarantined, stale: stale, isWanted: isWanted)
         }
     }
 

@@ -12,6 +12,8 @@ public struct JournalRead: Sendable {
     public var through: LogIndex
     /// The form in which to show events; nil: as they are stored.
     package var form: EventUpcaster?
+    /// For a list.
+    package var stale = StaleStates()
 
     public enum Subject: Sendable {
         case history(EntityHistory)
@@ -93,10 +95,11 @@ extension Engine {
             case .entries, .digest, .checkpoint, .states: (true, false)
             }
         let token = reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
-        let read = JournalRead(
+        var read = JournalRead(
             token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
+        if case .list = subject, let stale = replica.shard?.staleStates { read.stale = stale }
         // The entries through `applied` are on disk, in the batch under way, or in the next one.
-        if !needsLog || !disk.onceDurable({ $0.reads.append(read) }) { outputs.reads.append(read) }
+        if !needsLog || !disk.onceDurable({ [read] in $0.reads.append(read) }) { outputs.reads.append(read) }
         return read.token
     }
 

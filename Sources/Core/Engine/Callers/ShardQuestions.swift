@@ -30,7 +30,7 @@ extension Engine {
             return listWork(pending, replica, question.workFilter, after: after, isParkedOnly: isParkedOnly)
         case .settle(let work, let isDropped): return settleWork(pending, replica, work, isDropped: isDropped)
         case .code: return answerVersions(pending, replica)
-        case .erase(let entity, let traces): return erase(entity, traces, key: question.requestKey, pending, replica)
+        case .erase(let entity, let traces): return erase(entity, traces, question, pending, replica)
         case .erasure(let index): return answerErasureProgress(index, pending, replica)
         case .activate(let version, let isDryRun): return activate(version, isDryRun: isDryRun, pending, replica)
         case .mark: return answerComparisonPoint(pending, replica)

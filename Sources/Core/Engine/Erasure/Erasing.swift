@@ -14,6 +14,7 @@ struct ErasureSearch {
     /// As in `ShardMachine.erasure(answering:begun:key:)`.
     var begun: LogIndex
     var key: [UInt8]?
+    var expectedRevision: UInt64?
     /// The entity's entries that are too new for the search, and perhaps others.
     var later: [Entry] = []
 }
@@ -21,7 +22,9 @@ struct ErasureSearch {
 /// Erases entities on their shard's owner.
 extension Engine {
     /// - Parameter traces: as the caller got them. Only their position is used.
-    func erase(_ entity: [UInt8], _ traces: [UInt8], key: [UInt8]?, _ pending: OpenRequest, _ replica: Replica) {
+    func erase(
+        _ entity: [UInt8], _ traces: [UInt8], _ question: ShardQuestion, _ pending: OpenRequest, _ replica: Replica
+    ) {
         struct Position: Decodable { var through: UInt64 }
         guard let begun = try? JSON.decode(Position.self, from: traces).through else {
             return reject(pending, .malformed("the traces of the entity cannot be read"))
@@ -29,7 +32,8 @@ extension Engine {
         // Members of release 0.3 would not remember the key.
         var search = ErasureSearch(
             pending: pending, group: replica.group, term: replica.raft.term, entity: entity, begun: LogIndex(begun),
-            key: formatFloor >= FormatVersion.fourth ? key : nil)
+            key: formatFloor >= FormatVersion.fourth ? question.requestKey : nil,
+            expectedRevision: question.expectedRevision)
         guard mayErase(search, replica) else { return }
         if let load = replica.shard!.loadBeforeRead(of: entity, on: .newest) { return park(pending, load, replica) }
         if replica.applied < replica.raft.lastIndex {
@@ -59,6 +63,21 @@ extension Engine {
         return false
     }
 
+    /// Otherwise the request is refused, or waits for the entity.
+    private func isAtExpectedRevision(_ search: ErasureSearch, _ replica: Replica) -> Bool {
+        guard let expected = search.expectedRevision else { return true }
+        if let load = replica.shard!.loadBeforeRead(of: search.entity, on: .newest) {
+            park(search.pending, load, replica)
+            return false
+        }
+        guard replica.shard!.newestRevision(of: search.entity) != expected else { return true }
+        let failure = RequestFailure(
+            .invalid, .revisionMismatch, "the entity is no longer at revision \(expected), so it was not erased")
+        // Once the newer revision is committed, no other copy of the request can take effect either.
+        respondOnceConfirmed(.failed(failure), after: replica.raft.lastIndex, for: search.pending, in: replica)
+        return false
+    }
+
     /// A command's entry was appended; a search that is under way does not find it.
     func noteForErasures(_ index: LogIndex, of entity: [UInt8], in replica: Replica) {
         for (token, search) in reads.searches where search.group == replica.group && search.entity == entity {
@@ -74,7 +93,7 @@ extension Engine {
         guard let replica = replica(search.group), replica.servingTerm == search.term, mayServe(replica) else {
             return reject(pending, .moving)
         }
-        guard mayErase(search, replica) else { return }
+        guard mayErase(search, replica), isAtExpectedRevision(search, replica) else { return }
         switch replica.shard!.submitErasure(
             of: search.entity, traces, later: search.later, key: search.key, wall: time, at: now, salt: salt(),
             floor: formatFloor)

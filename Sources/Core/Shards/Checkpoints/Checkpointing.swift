@@ -85,10 +85,11 @@ extension ShardMachine {
             result.entities.append(row(of: captured.position, content))
         }
         checkpoint?.isMade = true
-        // From here on only the indexes are needed.
+        // From here on only the indexes are needed, and the erasures for `staleStates`.
         checkpoint?.checkpoint = ShardCheckpoint(
             index: result.index, term: result.term, checksum: result.checksum,
             forgottenOpened: result.forgottenOpened, keysForgottenThrough: result.keysForgottenThrough, meta: [])
+        checkpoint?.checkpoint.scrubs = result.scrubs
         return result
     }
 

@@ -86,6 +86,16 @@ extension ClusterOperator {
             clean: progress.clean.sorted(), pending: progress.pending.sorted { $0.node < $1.node })
     }
 
+    /// Erases the entities that were counted. The act is recorded first, as the process may not live to its end.
+    package func erase(_ erasure: BulkErasure, of kind: String, until reasonToStop: () -> String?) async
+        -> BulkErasure.Report
+    {
+        if erasure.count > 0 {
+            await audit("erase", "up to \(counted(erasure.count, "entity", "entities")) of \(kind)")
+        }
+        return await erasure.erase(until: reasonToStop)
+    }
+
     /// Retries all parked items, or those of a kind or a handler, and returns their number.
     package func retryWork(ofKind kind: String?, handler: String?) async throws -> Int {
         let kinds = if let kind { [kind] } else { try await cluster.clusterMap(timeout: timeout).kinds.map(\.name) }

@@ -7,19 +7,37 @@ package import HoldfastProtocol
 internal import HoldfastShards
 
 extension HTTPOperation {
-    /// Listing, reading and erasing entities.
+    /// Listing, aggregating, reading and erasing entities.
     static let entities: [HTTPOperation] = [
         HTTPOperation(
             .get, "/v1/entities/{kind}", id: "{kind}-list", "List the entities that have events",
             role: .read, scope: .entities, label: "list",
-            parameters: ListParameter.allCases.map(Parameter.init) + [.limit, .after],
+            parameters: listParameters.map(Parameter.init) + [.limit, .after],
             responses: .read(
                 .record(["entities": .list(of: listedEntity), "next": .nullable(.text)]),
                 "A page; next is null on the last one. With select, each state is the selected value instead"),
             handler: list),
         HTTPOperation(
+            .delete, "/v1/entities/{kind}", id: "{kind}-erase-many", "Erase the entities that match, after a count",
+            role: .operate, scope: .erasure, label: "list",
+            parameters: ListParameter.filters.map(Parameter.init) + [.count],
+            responses: .read(erasureReport, "All are erased")
+                .adding(202, "Not all are erased: count again, and repeat the request", erasureReport)
+                .adding(409, "Another number of entities match; nothing was erased"),
+            handler: eraseMany),
+        HTTPOperation(
+            .get, "/v1/aggregates/{kind}", id: "{kind}-aggregate",
+            "Count the entities that match, and get a sum, minimum or maximum",
+            role: .read, scope: .entities, label: "list", parameters: aggregateParameters.map(Parameter.init),
+            responses: .read(
+                .record(
+                    ["count": .count],
+                    optional: ["sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any")]),
+                "The result over all shards; min and max are null if no entity has a value"),
+            handler: aggregate),
+        HTTPOperation(
             .get, "/v1/entities/{kind}/{id}", id: "{kind}-state", "Read an entity's current or earlier state",
-            role: .read, scope: .entities, label: "state", parameters: [.consistency, .revision],
+            role: .read, scope: .entities, label: "state", parameters: [.consistency, .revision, .at],
             responses: .read(.record(["state": "{state}", "revision": .count]))
                 .adding(304, "If-None-Match names its revision", .null)
                 .adding(412, "If-Match does not name its revision"),
@@ -44,6 +62,19 @@ extension Parameter {
     fileprivate static let after = Parameter("after", "The value of next on the previous page.")
 }
 
+private let listParameters: [ListParameter] = [.condition, .select, .prefix, .order]
+private let aggregateParameters: [ListParameter] = [.sum, .min, .max] + ListParameter.filters
+
+extension APIRequest {
+    /// These parameters of the URL, narrowed to the ids that the token allows.
+    fileprivate func listQuery(_ parameters: [ListParameter]) throws(GatewayError) -> ListQuery {
+        var query = ListQuery()
+        for parameter in parameters { query[parameter] = text(Parameter(parameter)) }
+        query[.prefix] = try limits.prefix(within: query[.prefix] ?? "")
+        return query
+    }
+}
+
 /// Quarantined entities are listed without a state.
 private let listedEntity = JSONValue.record(
     ["id": .text, "revision": .count, "state": ["anyOf": ["{state}", .reference("Any")]]],
@@ -55,18 +86,25 @@ private func list(_ request: APIRequest) async throws -> Answer {
         @ExplicitNull var next: String?
     }
     let limit = try request.limit()
-    var query = ListQuery()
-    for parameter in ListParameter.allCases { query[parameter] = request.text(Parameter(parameter)) }
-    query[.prefix] = try request.limits.prefix(within: query[.prefix] ?? "")
+    let query = try request.listQuery(listParameters)
     let after = request.text(.after)
     let page = try await request.questions(about: request.target.kind).list(query, after: after, limit: limit)
     return Answer(json: Page(entities: page.entities, next: page.next))
+}
+
+private func aggregate(_ request: APIRequest) async throws -> Answer {
+    for parameter in [ListParameter.sum, .min, .max] { try parameter.require(request.text(Parameter(parameter))) }
+    let query = try request.listQuery(aggregateParameters)
+    return Answer(json: try await request.questions(about: request.target.kind).aggregate(query))
 }
 
 // MARK: States
 
 extension Parameter {
     fileprivate static let revision = Parameter("revision", "The state after that many events.", .revision)
+    fileprivate static let at = Parameter(
+        "at", "The state after the events that were recorded up to this time.",
+        ["type": "string", "format": "date-time"])
 }
 
 private struct StateDocument: Encodable {
@@ -76,6 +114,17 @@ private struct StateDocument: Encodable {
 
 private func state(_ request: APIRequest) async throws -> Answer {
     let wanted = try request.number(.revision)
+    if let text = request.text(.at) {
+        guard wanted == nil else { throw GatewayError.malformed("give either at or revision") }
+        guard let time = WallTime(iso8601: text) else {
+            throw GatewayError.malformed(
+                "at is “\(text.prefix(100))”; it must be a time with its zone, as in 2026-12-22T00:00:00Z. In a URL, + is %2B"
+            )
+        }
+        // Checked, although every read of a time is linearizable.
+        _ = try request.consistency()
+        return try answer(try await state(at: Moment(time), request), to: request)
+    }
     // The query without a name gives the state.
     let now = try await request.query("", payload: [])
     let revision = wanted ?? now.revision
@@ -113,9 +162,8 @@ private func isListed(_ tag: String, in list: String, orWeakly: Bool = false) ->
 private let replays = Quota(4)
 private let replayTimeout = Duration.seconds(10)
 
-/// Rebuilds an earlier state.
-/// - Complexity: all events up to that revision.
-private func replay(to revision: UInt64, _ request: APIRequest) async throws -> JSONText {
+/// The caller must release `replays`.
+private func beginReplay(_ request: APIRequest) async throws -> EntityReplay {
     let kind = request.target.kind
     guard let runtime = await request.backend.runningKinds().first(where: { $0.name == kind }) else {
         throw GatewayError(
@@ -126,8 +174,33 @@ private func replay(to revision: UInt64, _ request: APIRequest) async throws -> 
         throw GatewayError.overloaded(
             "\(replays.limit) earlier states are being rebuilt already; nothing happened. Ask again a little later.")
     }
+    return EntityReplay(runtime)
+}
+
+private func state(at time: Moment, _ request: APIRequest) async throws -> StateDocument {
+    var replay = try await beginReplay(request)
     defer { replays.release() }
-    var replay = EntityReplay(runtime)
+    let deadline = ContinuousClock.now + replayTimeout
+    let target = request.target
+    let past = try await PastState(of: target.kind, target.id, at: time, request.backend, timeout: request.timeout).read
+    {
+        (event) throws(Failure) in
+        guard ContinuousClock.now < deadline else {
+            throw Failure(
+                .timedOut,
+                "rebuilding the state only reached revision \(event.revision) in \(replayTimeout). "
+                    + "Nothing happened; `entity get --at` has no such limit.")
+        }
+        try replay.apply(event.event.bytes, of: event.version ?? 1)
+    }
+    return StateDocument(state: JSONText(checked: try past.state ?? replay.state()), revision: past.revision)
+}
+
+/// Rebuilds an earlier state.
+/// - Complexity: all events up to that revision.
+private func replay(to revision: UInt64, _ request: APIRequest) async throws -> JSONText {
+    var replay = try await beginReplay(request)
+    defer { replays.release() }
     var from = LogIndex.zero
     let deadline = ContinuousClock.now + replayTimeout
     while replay.revision < revision {
@@ -160,6 +233,40 @@ private func erase(_ request: APIRequest) async throws -> Answer {
     let key = request.fields.value(of: .idempotencyKey)
     _ = try idempotencyKey(request.fields)
     return Answer(json: try await request.erase(entity, of: request.target.kind, key: key, patience: .seconds(1)))
+}
+
+extension Parameter {
+    fileprivate static let count = Parameter(
+        "count", "Required: the number of entities that match, as /v1/aggregates/{kind} gives it.",
+        .integer(in: 0...100_000))
+}
+
+private let erasureReport = JSONValue.record(
+    ["counted": .count, "erased": .count, "changed": .count, "unknown": .count, "remaining": .count],
+    optional: ["unfinished": .text])
+
+/// Proxies give up on a silent request, and then nobody learns what was erased.
+private let bulkErasureTime = Duration.seconds(20)
+
+private func eraseMany(_ request: APIRequest) async throws -> Answer {
+    let given = ListParameter.filters.filter { request.text(Parameter($0)) != nil }
+    for parameter in given { try parameter.require(request.text(Parameter(parameter))) }
+    guard !given.isEmpty, let count = try request.number(.count) else {
+        throw GatewayError.malformed(
+            "erasing many entities needs prefix or where, and count: the number that /v1/aggregates/\(request.target.kind) "
+                + "gives for them. Nothing was erased")
+    }
+    let (kind, query) = (request.target.kind, try request.listQuery(given))
+    let erasure = try await request.questions(about: kind).prepareErasure(
+        prefix: query[.prefix] ?? "", where: query[.condition] ?? "", expecting: Int(count))
+    let deadline = ContinuousClock.now + bulkErasureTime
+    let report = await request.erase(erasure, of: kind) {
+        guard request.isStillAuthorized else { return "the token was revoked or changed" }
+        return ContinuousClock.now < deadline ? nil : "one request erases for \(bulkErasureTime) at most"
+    }
+    var answer = Answer(json: report)
+    if report.unfinished != nil { answer.status = .accepted }
+    return answer
 }
 
 /// The result of an erasure, as HTTP and `--json` show it.

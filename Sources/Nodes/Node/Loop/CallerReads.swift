@@ -55,7 +55,10 @@ final class CallerReads {
                 if case .failure(let error) = result { answer(.failure(error)) } else { traces(result) }
             }
         case .list(let selection, let changed, let quarantined):
-            journal.entities(group, selection, changed: changed, quarantined: quarantined, isWanted: ticket.isWanted) {
+            journal.entities(
+                group, selection, changed: changed, quarantined: quarantined, stale: read.stale,
+                isWanted: ticket.isWanted
+            ) {
                 answer($0.map(Self.response))
             }
         case .entries(let from, let through):
@@ -111,7 +114,7 @@ final class CallerReads {
     private static func response(_ page: Result<EntityPage, ConditionError>) -> Response {
         switch page {
         case .success(let page): .json(page)
-        case .failure(let error): .failed(RequestFailure(.invalid, .badExpression, error.message))
+        case .failure(let error): .failed(RequestFailure(.invalid, error.code, error.message))
         }
     }
 }

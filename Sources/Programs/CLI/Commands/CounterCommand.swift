@@ -7,7 +7,7 @@ struct CounterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "counter",
         abstract: "Change and read the built-in counters.",
-        subcommands: [CounterIncrement.self, CounterSet.self, CounterGet.self])
+        subcommands: [CounterIncrement.self, CounterSet.self, CounterGet.self, CounterSum.self])
 }
 
 struct CounterIncrement: AsyncParsableCommand {
@@ -125,6 +125,7 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
     var ids: [String]
 
     @OptionGroup var options: ReadOptions
+    @OptionGroup var past: PastOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
@@ -149,6 +150,7 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
     }
 
     private func read(_ counter: EntityReference<Counter>) async throws -> (state: Counter, revision: UInt64) {
-        try await counter.state(consistency: options.consistency)
+        if let time = past.at { return try await counter.state(asOf: time) }
+        return try await counter.state(consistency: options.consistency)
     }
 }

@@ -1,4 +1,5 @@
 public import ArgumentParser
+import Foundation
 public import HoldfastEntities
 import HoldfastGateway
 import HoldfastJSON
@@ -6,13 +7,15 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastShards
 
 struct EntityGroup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "entity",
-        abstract: "Send commands and queries to entities; read, list and erase them.",
+        abstract: "Send commands and queries to entities; read, list, aggregate and erase them.",
         subcommands: [
-            EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityTimers.self, EntityRebuild.self,
+            EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityAggregate.self,
+            EntityTimers.self, EntityRebuild.self,
             EntityErase.self,
         ])
 }
@@ -86,11 +89,18 @@ struct EntityGet: AsyncParsableCommand, ShowingCommand {
 
     @OptionGroup var entity: EntityArguments
     @OptionGroup var options: ReadOptions
+    @OptionGroup var past: PastOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let (state, revision) = try await entity.with(cluster) { try await $0.state(options.consistency) }
+        let (state, revision) = try await entity.with(cluster) { entity in
+            if let time = past.at {
+                try await entity.state(at: time)
+            } else {
+                try await entity.state(options.consistency)
+            }
+        }
         output.show(
             EntityReport(kind: entity.kind, entity: entity.id, state: JSONText(checked: state), revision: revision),
             text: String(decoding: state, as: UTF8.self))
@@ -105,25 +115,25 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
             Prints id, revision and state, separated by tabs. The list is read shard by shard, not as of one moment, \
             and ordered by the ids' bytes within a shard. For example:
               entity list account --where "state->>'balance' < 10"
+              entity list counter --order-by "balance desc" --limit 10
             """)
 
     @Argument(help: "The entities' kind, as in counter.")
     var kind: String
 
-    @Option(help: ArgumentHelp("Only ids that begin with this.", valueName: "text"))
-    var prefix = ""
-
-    @Option(
-        name: .customLong("where"),
-        help: ArgumentHelp("Only if this SQLite expression over id, revision and state holds.", valueName: "expression")
-    )
-    var condition = ""
+    @OptionGroup var filter: FilterOptions
 
     @Option(
         help: ArgumentHelp(
             "Print only these members of each state, as in title,free, or the value of an SQLite expression.",
             valueName: "members"))
     var select = ""
+
+    @Option(
+        help: ArgumentHelp(
+            "Sort by a member or an SQLite expression, then perhaps desc. Needs a --limit of 1,024 at most.",
+            valueName: "value"))
+    var orderBy: String?
 
     @Option(
         help: ArgumentHelp("The most entities to list. Default: all.", valueName: "n"), transform: WholeNumber.option)
@@ -140,13 +150,17 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
 
     func validate() throws {
         guard limit ?? 1 >= 1 else { throw ValidationError("--limit is \(limit!); it must be at least 1.") }
+        guard orderBy == nil || limit ?? .max <= Self.pageLimit else {
+            throw ValidationError("--order-by needs a --limit from 1 to \(Self.pageLimit).")
+        }
     }
 
     func run() async throws {
         let next = try await cluster.withCluster { cluster in
             let timeout = self.cluster.limit
             let questions = try await cluster.questions(about: kind, timeout: timeout)
-            let query: ListQuery = [.prefix: prefix, .condition: condition, .select: select]
+            var query = filter.query
+            (query[.select], query[.order]) = (select, orderBy)
             var cursor = after
             var left = limit ?? .max
             while true {
@@ -157,7 +171,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
                 guard page.next != nil, left > 0 else { return page.next }
             }
         }
-        guard limit != nil else { return }
+        guard limit != nil, orderBy == nil else { return }
         if output.json {
             StandardOutput.json(["next": next])
         } else if let next, StandardError.isTerminal {
@@ -222,67 +236,6 @@ struct EntityRebuild: AsyncParsableCommand {
     }
 }
 
-struct EntityErase: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "erase",
-        abstract: "Erase an entity's state, events and id on all nodes.",
-        discussion: """
-            The entity returns to its initial state, but its revisions continue. Events of other entities that \
-            mention it, and older backups, are not changed. Nodes that are down erase it when they return; the output \
-            lists them.
-            """)
-
-    @OptionGroup var entity: EntityArguments
-
-    @Flag(help: "Confirm; this cannot be undone.")
-    var yes = false
-
-    @Flag(help: "Wait until every node has erased it.")
-    var wait = false
-
-    @Option(
-        help: ArgumentHelp(
-            "An id of 1 to 255 bytes, so that a retry does not erase what was written since. Default: a random one.",
-            valueName: "id"))
-    var requestID: String?
-
-    @OptionGroup var cluster: ClusterOptions
-    @OptionGroup var output: OutputOptions
-
-    func validate() throws {
-        guard yes else {
-            throw ValidationError("erasing cannot be undone; add --yes to erase \(entity.kind)/\(entity.id).")
-        }
-    }
-
-    func run() async throws {
-        let patience = wait ? cluster.longLimit : .seconds(2)
-        let key = requestID ?? UniqueID.random().description
-        let document = try await cluster.act { acting in
-            if requestID != nil,
-                try await acting.cluster.status(timeout: acting.timeout).format ?? 0 < FormatVersion.fourth
-            {
-                throw CommandFailure.usage("--request-id needs `cluster finalize` first; nothing was erased.")
-            }
-            do {
-                return try await acting.erase(entity.id, of: entity.kind, key: key, patience: patience)
-            } catch let failure as Failure where failure.code == .outcomeUnknown {
-                throw CommandFailure(unknown: failure, requestID: key)
-            }
-        }
-        let (receipt, nodes) = (document.receipt, document.clean.listed)
-        let summary =
-            "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
-            + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)")
-        output.show(document, lines: [summary] + document.pending.map { "node \($0.node): \($0.reason)" })
-        guard !wait || document.pending.isEmpty else {
-            throw CommandFailure(
-                .unavailable, "timed-out",
-                "the entity is erased, but some journals may still contain it, for the reasons above.")
-        }
-    }
-}
-
 /// Selects an entity.
 struct EntityArguments: ParsableArguments {
     @Argument(help: "The entity's kind, as in counter.")
@@ -316,6 +269,29 @@ struct SendOptions: ParsableArguments {
 struct ReadOptions: ParsableArguments {
     @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
     var consistency = ReadConsistency.linearizable
+}
+
+struct PastOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "As it was at this time: 2026-12-22T00:00:00Z, or how long ago: 10m, 3d.", valueName: "time"),
+        transform: { Moment(try PastMoment($0, now: Date()).time) })
+    var at: Moment?
+}
+
+/// Selects some entities of a kind.
+struct FilterOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Only ids that begin with this.", valueName: "text"))
+    var prefix: String?
+
+    @Option(
+        name: .customLong("where"),
+        help: ArgumentHelp("Only if this SQLite expression over id, revision and state holds.", valueName: "expression")
+    )
+    var condition: String?
+
+    /// The options that are given.
+    var query: ListQuery { [.prefix: prefix, .condition: condition].compactMapValues { $0 } }
 }
 
 extension ReadConsistency: ExpressibleByArgument {}
@@ -362,6 +338,22 @@ struct RawEntity {
         try await read("", [], consistency)
     }
 
+    /// The state at a time, as JSON.
+    func state(at time: Moment) async throws -> (json: [UInt8], revision: UInt64) {
+        guard let type = Program.current.kinds.first(where: { $0.kind == kind }) else {
+            // A misspelt kind gets the cluster's message.
+            _ = try await state(.linearizable)
+            throw CommandFailure.usage(
+                "this program lacks the code of “\(kind)”, which --at needs: use the application's program, or ?at= over HTTP."
+            )
+        }
+        var replay = EntityReplay(KindRuntime(type))
+        let past = try await PastState(of: kind, id, at: time, cluster, timeout: timeout).read {
+            (event) throws(Failure) in try replay.apply(event.event.bytes, of: event.version ?? 1)
+        }
+        return (try past.state ?? replay.state(), past.revision)
+    }
+
     /// A query's reply as JSON.
     func ask(_ name: String, _ payload: String, _ consistency: ReadConsistency) async throws(CommandFailure) -> (
         json: [UInt8], revision: UInt64
@@ -403,11 +395,14 @@ struct ReceiptLine: Encodable {
     var index: UInt64
     var term: UInt64
     var revision: UInt64
+    /// True if the answer is the one to an earlier request with this id; otherwise absent.
+    var replayed: Bool?
 
     init<Reply>(_ receipt: Receipt<Reply>) {
         shard = receipt.shard.description
         index = receipt.index.rawValue
         term = receipt.term.rawValue
         revision = receipt.revision
+        replayed = receipt.isReplayed ? true : nil
     }
 }

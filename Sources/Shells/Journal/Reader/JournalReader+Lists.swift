@@ -1,5 +1,4 @@
 internal import HoldfastEngine
-import HoldfastJSON
 public import HoldfastPrimitives
 public import HoldfastProtocol
 public import HoldfastShards
@@ -14,11 +13,12 @@ extension JournalReader {
     /// - Parameters:
     ///   - changed: entities that may match the selection and changed since the checkpoint, in any order.
     ///   - quarantined: entities whose states are not shown.
+    ///   - stale: the checkpoint's states that are out of date.
     ///   - isWanted: polled during the walk, which ends when it returns false.
     /// - Returns: the page, or an error in the condition.
     public func entities(
         _ id: GroupID, _ selection: EntitySelection, changed: [EntityRow], quarantined: Set<[UInt8]> = [],
-        isWanted: () -> Bool = { true }
+        stale: StaleStates = StaleStates(), isWanted: () -> Bool = { true }
     ) throws(JournalError) -> Result<EntityPage, ConditionError> {
         var walk: EntityWalk
         do throws(ConditionError) { walk = try EntityWalk(selection) } catch { return .failure(error) }
@@ -45,9 +45,9 @@ extension JournalReader {
                 guard let entity = Self.first(stored, newer) else { return .success(walk.page(isLast: true)) }
                 if stored?.entity == entity.entity { stored = try next() }
                 while position < changed.count, changed[position].entity == entity.entity { position += 1 }
-                if entity.isErased { continue }
+                if entity.isErased || stale.isErased(entity) { continue }
                 do throws(ConditionError) {
-                    try walk.take(entity, isHidden: !quarantined.isEmpty && quarantined.contains(entity.entity))
+                    try walk.take(entity, isHidden: !quarantined.isEmpty && quarantined.contains(entity.entity), stale)
                 } catch { return .failure(error) }
                 if walk.isFull || (walk.isCheckDue && !isWanted()) { return .success(walk.page(isLast: false)) }
             }
@@ -168,60 +168,6 @@ extension JournalReader {
 extension EntitySelection {
     /// The lowest id that can match.
     fileprivate var start: [UInt8] { after.lexicographicallyPrecedes(prefix) ? prefix : after }
-}
-
-/// The state of a walk over a shard's entities.
-private struct EntityWalk {
-    private let selection: EntitySelection
-    private let condition: RowCondition?
-    private let select: RowCondition?
-    private let end = ContinuousClock.now + Self.timeMax
-    private var entities: [ListedEntity] = []
-    private var last: [UInt8] = []
-    private var bytes = 0
-    private var count = 0
-    private(set) var isFull = false
-
-    /// Then other requests get the thread, and the answer is sent.
-    private static let timeMax = Duration.milliseconds(50)
-    private static let rowsPerCheck = 64
-
-    init(_ selection: EntitySelection) throws(ConditionError) {
-        self.selection = selection
-        let query = selection.query
-        condition = try query[.condition].map { (text) throws(ConditionError) in try RowCondition(text) }
-        select = try query[.select].map { (text) throws(ConditionError) in try RowCondition(select: text) }
-    }
-
-    /// Whether to poll `isWanted` now.
-    var isCheckDue: Bool { count % Self.rowsPerCheck == 0 }
-
-    mutating func take(_ row: EntityRow, isHidden: Bool) throws(ConditionError) {
-        last = row.entity
-        count += 1
-        let stored = row.stored()
-        var state = stored.isQuarantined || isHidden ? nil : stored.state
-        // Entities of revision 0 do not exist.
-        if stored.revision > 0 || stored.isQuarantined,
-            try condition?.holds(id: row.entity, revision: stored.revision, state: state) ?? true
-        {
-            if let select, let whole = state {
-                state = try select.value(id: row.entity, revision: stored.revision, state: whole)
-            }
-            entities.append(
-                ListedEntity(
-                    id: String(decoding: row.entity, as: UTF8.self), revision: stored.revision,
-                    state: state.map(JSONText.init(checked:))))
-            bytes += (state?.count ?? 0) + row.entity.count
-        }
-        isFull =
-            entities.count >= min(selection.limit, EntitySelection.limitMax) || bytes >= EntitySelection.pageBytesMax
-            || (isCheckDue && ContinuousClock.now >= end)
-    }
-
-    func page(isLast: Bool) -> EntityPage {
-        EntityPage(entities: entities, next: isLast ? nil : String(decoding: last, as: UTF8.self))
-    }
 }
 
 /// A group's status: a row of the view `shard_status`.

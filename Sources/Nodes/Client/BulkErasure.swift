@@ -1,0 +1,140 @@
+public import HoldfastEntities
+internal import HoldfastPrimitives
+package import HoldfastProtocol
+
+/// Entities that were counted in order to be erased. Nothing is erased until ``erase()``.
+public struct BulkErasure: Sendable {
+    fileprivate let questions: KindQuestions
+    fileprivate var entities: [(id: String, revision: UInt64, shard: Int)] = []
+    /// Each shard's position after the count. A later erasure of an entity answers every attempt to erase it.
+    fileprivate var traces: [Int: [UInt8]] = [:]
+
+    /// How many entities matched.
+    public var count: Int { entities.count }
+
+    /// What became of the counted entities. The four other numbers add up to `counted`.
+    public struct Report: Encodable, Sendable {
+        /// How many entities matched.
+        public var counted: Int
+        /// Their erasure is committed.
+        public var erased = 0
+        /// They were left alone, as they have had events since the count.
+        public var changed = 0
+        /// No answer came in time: they may be erased.
+        public var unknown = 0
+        /// They are not erased: that was refused, or not tried.
+        public var remaining: Int
+        /// Why not all are erased; nil if they are.
+        public var unfinished: String?
+        /// The newest erasure in each shard.
+        package var receipts: [ShardID: ErasureReceipt] = [:]
+
+        private enum CodingKeys: CodingKey { case counted, erased, changed, unknown, remaining, unfinished }
+    }
+
+    /// Erases each counted entity, as ``EntityReference/erase()`` does, unless it has had events since the count.
+    ///
+    /// It is not atomic, and ends early if the task is cancelled or the cluster does not answer. Calling it again is
+    /// safe: it completes what is missing, and reports on all counted entities.
+    public func erase() async -> Report { await erase { nil } }
+
+    /// Concurrent erasures share writes and checkpoints; many more would delay commands.
+    private static let erasuresAtOnce = 32
+
+    /// - Parameter reasonToStop: asked before each group of erasures.
+    package func erase(until reasonToStop: () -> String?) async -> Report {
+        var report = Report(counted: count, remaining: count)
+        var firstFailure: String?
+        for start in stride(from: 0, to: count, by: Self.erasuresAtOnce) {
+            report.unfinished = Task.isCancelled ? "the task was cancelled" : reasonToStop()
+            guard report.unfinished == nil else { return report }
+            let group = Array(entities[start...].prefix(Self.erasuresAtOnce))
+            let results = await questions.concurrently(group) { (entity) async throws(Failure) in
+                try await questions.erase(
+                    Array(entity.id.utf8), in: entity.shard, traces: traces[entity.shard] ?? [],
+                    ifRevision: entity.revision)
+            }
+            let answered = report.erased + report.changed
+            for (entity, result) in zip(group, results) {
+                report.add(result, in: ShardID(kind: questions.kind, number: entity.shard))
+                if case .failure(let failure) = result, failure.code != .revisionMismatch {
+                    firstFailure = firstFailure ?? "“\(entity.id)”: \(failure.message)"
+                }
+            }
+            // Each further group would probably take the whole time-out too.
+            if report.erased + report.changed == answered { break }
+        }
+        report.unfinished = firstFailure ?? (report.changed > 0 ? "some have changed since they were counted" : nil)
+        return report
+    }
+}
+
+extension BulkErasure.Report {
+    fileprivate mutating func add(_ result: Result<ErasureReceipt, Failure>, in shard: ShardID) {
+        switch result {
+        case .success(let receipt):
+            erased += 1
+            if receipt.index > receipts[shard]?.index ?? .zero { receipts[shard] = receipt }
+        case .failure(let failure) where failure.code == .revisionMismatch: changed += 1
+        case .failure(let failure) where [.outcomeUnknown, .unreadableReply].contains(failure.code): unknown += 1
+        case .failure: return
+        }
+        remaining -= 1
+    }
+}
+
+extension EntityCollection {
+    /// Counts the entities that match, so that exactly those can be erased.
+    ///
+    /// ```swift
+    /// let erasure = try await counters.prepareErasure(prefix: "acme:")
+    /// print("erasing \(erasure.count) counters")
+    /// let report = await erasure.erase()
+    /// ```
+    /// - Parameters:
+    ///   - prefix: only ids that begin with it.
+    ///   - condition: an SQLite expression over `id`, `revision` and `state`; `true` matches all.
+    /// - Throws: `.malformed` if both are empty; otherwise as ``count(prefix:where:)``.
+    /// - Complexity: keeps the ids in memory.
+    public func prepareErasure(prefix: String = "", where condition: String = "") async throws(Failure) -> BulkErasure {
+        try await questions().prepareErasure(prefix: prefix, where: condition)
+    }
+}
+
+extension KindQuestions {
+    /// - Parameter expected: the number of entities that the caller has confirmed.
+    /// - Throws: `.countMismatch` if another number of them match.
+    package func prepareErasure(prefix: String, where condition: String, expecting expected: Int? = nil)
+        async throws(Failure) -> BulkErasure
+    {
+        guard !prefix.isEmpty || !condition.isEmpty else {
+            throw Failure(.malformed, "erasing many entities needs a prefix or a condition; nothing was erased")
+        }
+        // An owner of release 0.3 cannot check an entity's revision before it erases it.
+        guard try await format() >= FormatVersion.fourth else {
+            throw Failure(
+                Failure.Code("format-holdout"),
+                "erasing many entities needs `holdfast cluster finalize` first; nothing was erased")
+        }
+        var erasure = BulkErasure(questions: self)
+        var count = 0
+        let query: ListQuery = [.prefix: prefix, .condition: condition, .revisions: "1"]
+        try await scan(query, limit: Int(EntitySelection.limitMax)) { shard, page in
+            count += page.entities.count
+            if count <= expected ?? .max { erasure.entities += page.entities.map { ($0.id, $0.revision, shard) } }
+        }
+        if let expected, count != expected {
+            throw Failure(
+                .countMismatch,
+                "\(counted(count, "entity matches", "entities match")), not \(expected); nothing was erased")
+        }
+        for entity in erasure.entities where erasure.traces[entity.shard] == nil {
+            erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
+        }
+        return erasure
+    }
+}
+
+extension Failure.Code {
+    fileprivate static let countMismatch = Self("count-mismatch")
+}

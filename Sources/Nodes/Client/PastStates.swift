@@ -1,0 +1,112 @@
+package import HoldfastEntities
+internal import HoldfastPrimitives
+package import HoldfastProtocol
+
+/// Finds out what an entity's state was at a time, for Swift, HTTP and the command line.
+package struct PastState {
+    private let channel: any ClusterAccess
+    private let kind: String
+    private let entity: [UInt8]
+    private let time: Moment
+    private let timeout: Duration
+
+    package init(of kind: String, _ entity: [UInt8], at time: Moment, _ channel: any ClusterAccess, timeout: Duration) {
+        (self.channel, self.kind, self.entity, self.time, self.timeout) = (channel, kind, entity, time, timeout)
+    }
+
+    /// Gets the current state if it was the same then. Otherwise passes the events up to that time to `apply`, which
+    /// begins with the initial state.
+    /// - Returns: the revision at that time, and the state as JSON unless it is the result of `apply`.
+    /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on.
+    package func read(applying apply: (EntityEvent) throws(Failure) -> Void) async throws(Failure) -> (
+        revision: UInt64, state: [UInt8]?
+    ) {
+        let now = try await current()
+        if try await isUnchanged(now) { return (now.revision, now.value) }
+        let origin = try await origin(before: now.revision)
+        var (revision, from) = (origin, LogIndex.zero)
+        // A shard's time never goes back, and the newest event is known to be later.
+        while revision < now.revision {
+            guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
+            let page = try await events(after: revision, from: from, limit: EntityHistory.limitMax)
+            guard !page.isEmpty else { throw trimmed }
+            for event in page {
+                guard event.revision == revision + 1 else { throw trimmed }
+                guard event.recordedAt <= time.milliseconds else {
+                    // The time may be before the erasure.
+                    if origin > 0, revision == origin { throw erased }
+                    return (revision, nil)
+                }
+                try apply(event)
+                (revision, from) = (event.revision, event.index)
+            }
+        }
+        return (revision, nil)
+    }
+
+    /// Whether the entity's newest event is not after the time.
+    private func isUnchanged(_ now: Answered) async throws(Failure) -> Bool {
+        guard now.revision > 0 else { return true }
+        if let newest = try await events(after: now.revision - 1).first {
+            return newest.recordedAt <= time.milliseconds
+        }
+        // All its events are trimmed, so they are not later than the shard's oldest one. That holds only on one
+        // replica, and the same term means the same owner.
+        let question = ShardQuestion(
+            kind: kind, shard: now.shard, topic: .events(EventSelection(start: .oldest, limit: 1)))
+        let page = try await channel.perform(.shard(question), timeout: timeout).decoded(by: FeedPage.init(encoded:))
+        guard try await current().term == now.term else {
+            throw Failure(.ownerChanged, "the shard's owner has changed during the read; ask again")
+        }
+        guard let oldest = page.events.first, Moment(oldest.recordedAt) <= time else { throw trimmed }
+        return true
+    }
+
+    /// The revision of the entity's last erasure, or 0. Owners refuse to read events before it, so it is found by
+    /// bisection.
+    private func origin(before newest: UInt64) async throws(Failure) -> UInt64 {
+        var (low, high) = (UInt64(0), newest - 1)
+        while low < high {
+            // Most entities were never erased.
+            let middle = low == 0 ? 0 : low + (high - low) / 2
+            do throws(Failure) {
+                _ = try await events(after: middle)
+                high = middle
+            } catch {
+                guard error.code == .erased || error.code == .historyTrimmed else { throw error }
+                if error.code == .erased { low = middle + 1 } else { high = middle }
+            }
+        }
+        return low
+    }
+
+    private func current() async throws(Failure) -> Answered {
+        try EntityID.validate(entity)
+        let query = EntityQuery(kind: kind, entity: entity, name: "", payload: [], consistency: .linearizable)
+        switch await channel.perform(.query(query), timeout: timeout) {
+        case .answered(let answered): return answered
+        case .failed(let failure): throw failure.failure
+        case .committed, .refused, .document: throw .unexpectedAnswer
+        }
+    }
+
+    private func events(after revision: UInt64, from: LogIndex = .zero, limit: UInt32 = 1) async throws(Failure)
+        -> [EntityEvent]
+    {
+        let history = EntityHistory(
+            kind: kind, entity: entity, after: revision, from: from, limit: limit, consistency: .linearizable)
+        do throws(Failure) { return try await channel.events(history, timeout: timeout).events } catch {
+            throw error.code == .erased ? erased : error.code == .historyTrimmed ? trimmed : error
+        }
+    }
+
+    private var unknown: String { "the state at \(Timestamp.iso8601(milliseconds: time.milliseconds)) is not known" }
+
+    private var trimmed: Failure {
+        Failure(.historyTrimmed, "\(unknown): it needs events that are no longer kept, because of the setting `retain`")
+    }
+
+    private var erased: Failure {
+        Failure(.erased, "\(unknown): the entity was erased, and no event up to that time is left")
+    }
+}

@@ -1,0 +1,145 @@
+import ArgumentParser
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+
+struct EntityErase: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "erase",
+        abstract: "Erase the state, events and id of an entity, or of many, on all nodes.",
+        discussion: """
+            The entity returns to its initial state, but its revisions continue. Events of other entities that \
+            mention it, and older backups, are not changed. Nodes that are down erase it when they return; the output \
+            lists them.
+
+            With --prefix or --where it first counts the entities that match; without --yes that is all. It erases \
+            only those, and leaves any that change after the count. It is safe to interrupt and to run again.
+            """)
+
+    @Argument(help: "The entity's kind, as in counter.")
+    var kind: String
+
+    @Argument(help: ArgumentHelp("The entity, unless --prefix or --where is given.", valueName: "id"))
+    var id: String?
+
+    @OptionGroup var filter: FilterOptions
+
+    @Option(
+        help: ArgumentHelp("Erase nothing unless exactly so many entities match.", valueName: "n"),
+        transform: WholeNumber.option)
+    var count: Int?
+
+    @Flag(help: "Confirm; this cannot be undone.")
+    var yes = false
+
+    @Flag(help: "Wait until every node has erased it.")
+    var wait = false
+
+    @Option(
+        help: ArgumentHelp(
+            "An id of 1 to 255 bytes, so that a retry does not erase what was written since. Default: a random one.",
+            valueName: "id"))
+    var requestID: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        guard (id == nil) != filter.query.isEmpty else {
+            throw ValidationError("name one entity by its id, or many with --prefix or --where.")
+        }
+        guard let id else {
+            guard requestID == nil else { throw ValidationError("--request-id is only for one entity.") }
+            return
+        }
+        guard count == nil else { throw ValidationError("--count needs --prefix or --where.") }
+        guard yes else { throw ValidationError("erasing cannot be undone; add --yes to erase \(kind)/\(id).") }
+    }
+
+    func run() async throws {
+        if let id { try await erase(id) } else { try await eraseMany() }
+    }
+
+    private func erase(_ id: String) async throws {
+        let patience = wait ? cluster.longLimit : .seconds(2)
+        let key = requestID ?? UniqueID.random().description
+        let document = try await cluster.act { acting in
+            if requestID != nil,
+                try await acting.cluster.status(timeout: acting.timeout).format ?? 0 < FormatVersion.fourth
+            {
+                throw CommandFailure.usage("--request-id needs `cluster finalize` first; nothing was erased.")
+            }
+            do {
+                return try await acting.erase(id, of: kind, key: key, patience: patience)
+            } catch let failure as Failure where failure.code == .outcomeUnknown {
+                throw CommandFailure(unknown: failure, requestID: key)
+            }
+        }
+        let (receipt, nodes) = (document.receipt, document.clean.listed)
+        let summary =
+            "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
+            + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)")
+        output.show(document, lines: [summary] + document.pending.map { "node \($0.node): \($0.reason)" })
+        guard !wait || document.pending.isEmpty else {
+            throw CommandFailure(
+                .unavailable, "timed-out",
+                "the entity is erased, but some journals may still contain it, for the reasons above.")
+        }
+    }
+
+    private func eraseMany() async throws {
+        for (parameter, text) in filter.query { try parameter.require(text) }
+        try await cluster.act { acting in
+            let questions = try await acting.questions(about: kind)
+            let erasure = try await questions.prepareErasure(
+                prefix: filter.prefix ?? "", where: filter.condition ?? "", expecting: count)
+            let matches = counted(erasure.count, "entity matches", "entities match")
+            guard yes || erasure.count == 0 else {
+                throw CommandFailure.usage(
+                    "\(matches), and erasing cannot be undone. To go ahead, add: --yes --count \(erasure.count)")
+            }
+            if !output.json { StandardOutput.line(matches) }
+            StandardOutput.flush()
+            // A signal waits for the erasures under way, so that the numbers are true.
+            let stop = StopSignal()
+            let signals = Task { await Interruption.handle { _ in stop.receive() } }
+            let report = await acting.erase(erasure, of: kind) { stop.isReceived ? "it was interrupted" : nil }
+            signals.cancel()
+            output.show(report, text: Self.summary(of: report))
+            if let reason = report.unfinished {
+                let message = "not all are erased: \(Printable.text(reason)). Run it again to count and erase the rest."
+                throw report.unknown > 0
+                    ? CommandFailure(.outcomeUnknown, "outcome-unknown", message)
+                    : CommandFailure(.unavailable, "failed", message)
+            }
+            if wait { try await waitUntilWiped(report, questions) }
+        }
+    }
+
+    private static func summary(of report: BulkErasure.Report) -> String {
+        let others = [
+            (report.changed, "changed and left"), (report.unknown, "unknown"), (report.remaining, "remaining"),
+        ]
+        return (["\(report.erased) erased"] + others.filter { $0.0 > 0 }.map { "\($0) \($1)" }).joined(separator: ", ")
+    }
+
+    /// A journal that is clean of a shard's last erasure is clean of the earlier ones.
+    private func waitUntilWiped(_ report: BulkErasure.Report, _ questions: KindQuestions) async throws {
+        let end = ContinuousClock.now + cluster.longLimit
+        for (shard, receipt) in report.receipts {
+            let reason: String?
+            do throws(Failure) {
+                let progress = try await questions.progress(of: receipt, in: shard, patience: end - .now)
+                reason = progress.pending.first.map { "node \($0.node): \($0.reason)" }
+            } catch {
+                reason = "the owner of \(shard) does not answer"
+            }
+            guard let reason else { continue }
+            throw CommandFailure(
+                .unavailable, "timed-out", "all are erased, but some journals may still contain them; \(reason).")
+        }
+    }
+}

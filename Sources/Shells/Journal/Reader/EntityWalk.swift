@@ -1,0 +1,126 @@
+import HoldfastJSON
+import HoldfastProtocol
+import HoldfastShards
+
+/// The state of a walk over a shard's entities, which makes one page of a list or of an aggregate.
+struct EntityWalk {
+    private let limit: Int
+    private let isExact: Bool
+    private let condition: RowCondition?
+    /// Whether any expression uses the state.
+    private let needsStates: Bool
+    private let select: RowCondition?
+    private var result: Result
+    private let end = ContinuousClock.now + Self.timeMax
+    private var last: [UInt8] = []
+    private var count = 0
+    private(set) var isFull = false
+
+    // Only one is in use. They are not payloads of `Result`, which would copy them for each row.
+    private var entities: [ListedEntity] = []
+    private var bytes = 0
+    private var ranking: Ranking?
+    private var aggregate = Aggregate()
+
+    private enum Result {
+        case list
+        case revisions
+        case ranking(key: RowCondition)
+        case aggregate(sum: RowCondition?, min: RowCondition?, max: RowCondition?)
+    }
+
+    /// Then other requests get the thread, and the answer is sent.
+    private static let timeMax = Duration.milliseconds(50)
+    private static let rowsPerCheck = 64
+
+    init(_ selection: EntitySelection) throws(ConditionError) {
+        let query = selection.query
+        func value(_ parameter: ListParameter) throws(ConditionError) -> RowCondition? {
+            try query[parameter].map { (text) throws(ConditionError) in try RowCondition(value: text) }
+        }
+        // They would be those of a newer program.
+        guard !query.values.contains(where: { $0.utf8.contains(0) }) else { throw .zeroByte }
+        limit = Int(min(selection.limit, EntitySelection.limitMax))
+        condition = try query[.condition].map { (text) throws(ConditionError) in try RowCondition(text) }
+        select = try query[.select].map { (text) throws(ConditionError) in try RowCondition(select: text) }
+        var values: [RowCondition?] = []
+        if query[.count] != nil {
+            values = try [value(.sum), value(.min), value(.max)]
+            result = .aggregate(sum: values[0], min: values[1], max: values[2])
+        } else if let order = query[.order].map(ListOrder.init) {
+            let key = try RowCondition(value: order.value)
+            (values, result, ranking) = ([key], .ranking(key: key), Ranking(order, limit: limit))
+        } else {
+            result = query[.revisions] == nil ? .list : .revisions
+        }
+        isExact = if case .list = result { false } else { true }
+        needsStates = values.contains { $0?.usesState ?? false }
+    }
+
+    /// Whether to poll `isWanted` now.
+    var isCheckDue: Bool { count % Self.rowsPerCheck == 0 }
+
+    /// - Parameters:
+    ///   - isHidden: the entity is in quarantine because its replicas differ.
+    ///   - stale: tells which states the serving code has not made.
+    mutating func take(_ row: EntityRow, isHidden: Bool, _ stale: StaleStates) throws(ConditionError) {
+        last = row.entity
+        count += 1
+        let stored = row.stored()
+        let isReadable = !stored.isQuarantined && !isHidden && !(isExact && stale.isOfOtherCode(stored))
+        let state = isReadable ? stored.state : nil
+        // A plain list shows that a state is missing. Other results would silently be wrong.
+        if isExact, !isReadable, condition?.usesState == true { throw .unreadable(row.entity) }
+        // Entities of revision 0 do not exist.
+        if stored.revision > 0 || stored.isQuarantined,
+            try condition?.holds(id: row.entity, revision: stored.revision, state: state) ?? true
+        {
+            if needsStates, !isReadable { throw .unreadable(row.entity) }
+            try add(row.entity, stored, state)
+        }
+        isFull =
+            entities.count >= limit
+            || ranking?.bytes ?? bytes >= EntitySelection.pageBytesMax || (isCheckDue && ContinuousClock.now >= end)
+    }
+
+    private mutating func add(_ id: [UInt8], _ stored: StoredState, _ state: [UInt8]?) throws(ConditionError) {
+        let revision = stored.revision
+        var name: String { String(decoding: id, as: UTF8.self) }
+        switch result {
+        case .list: append(try listed(id, revision, state))
+        case .revisions:
+            append(ListedEntity(id: name, revision: revision &+ UInt64(stored.unappliedCount), state: nil))
+        case .ranking(let expression):
+            let key = try expression.scalar(id: id, revision: revision, state: state)
+            guard ranking?.admits(key, id: name) == true else { return }
+            let entity = try listed(id, revision, state)
+            ranking?.add((key, entity))
+        case .aggregate(let sum, let min, let max):
+            var part = Aggregate()
+            part.count = 1
+            part.sum = Int128(try sum?.integer(id: id, revision: revision, state: state) ?? 0)
+            part.min = try min?.scalar(id: id, revision: revision, state: state) ?? .null
+            part.max = try max?.scalar(id: id, revision: revision, state: state) ?? .null
+            aggregate.add(part)
+        }
+    }
+
+    private func listed(_ id: [UInt8], _ revision: UInt64, _ state: [UInt8]?) throws(ConditionError) -> ListedEntity {
+        var shown = state
+        if let select, let state { shown = try select.value(id: id, revision: revision, state: state) }
+        return ListedEntity(
+            id: String(decoding: id, as: UTF8.self), revision: revision, state: shown.map(JSONText.init(checked:)))
+    }
+
+    private mutating func append(_ entity: ListedEntity) {
+        entities.append(entity)
+        bytes += (entity.state?.bytes.count ?? 0) + entity.id.utf8.count
+    }
+
+    func page(isLast: Bool) -> EntityPage {
+        var page = EntityPage(entities: entities, next: isLast ? nil : String(decoding: last, as: UTF8.self))
+        if let first = ranking?.first { (page.entities, page.keys) = (first.map(\.entity), first.map(\.key)) }
+        if case .aggregate = result { page.aggregate = aggregate }
+        return page
+    }
+}
