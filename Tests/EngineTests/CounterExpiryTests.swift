@@ -1,0 +1,108 @@
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+@Suite struct CounterExpiryTests {
+    private static let id = Array("a".utf8)
+    private let add = Counter.Add(by: 1, max: 3, expiresIn: 10)
+
+    private func request(_ command: some Command<Counter>) throws -> Request {
+        let message = try command.encodedMessage()
+        return .command(
+            EntityCommand(kind: Counter.kind, entity: Self.id, name: message.name, payload: message.payload, request: nil))
+    }
+
+    private func text(_ response: Response?) -> String {
+        switch response {
+        case .committed(let committed)?: String(decoding: committed.reply, as: UTF8.self)
+        case .answered(let answered)?: String(decoding: answered.value, as: UTF8.self)
+        case .refused?: "refused"
+        case .failed(let failed)?: failed.failure.code.rawValue
+        case .document?, nil: "no answer"
+        }
+    }
+
+    /// Sends the requests in one turn of the owner, so that none is committed before the next is decided.
+    private func send(_ requests: Request..., to cluster: ThreeEngines) throws -> [String] {
+        let owner = try owner(in: cluster).node
+        let tokens = requests.map { cluster.ask($0, at: owner) }
+        try cluster.deliver()
+        return tokens.map { text(cluster.responses[$0]) }
+    }
+
+    private func owner(in cluster: ThreeEngines) throws -> Engine {
+        try #require(cluster.running.first { $0.replica(GroupID(1))?.servingTerm != nil })
+    }
+
+    private func balance(_ cluster: ThreeEngines) throws -> String {
+        let query = EntityQuery(
+            kind: Counter.kind, entity: Self.id, name: "balance", payload: [], consistency: .linearizable)
+        return try send(.query(query), to: cluster)[0]
+    }
+
+    @Test func `an expiry keeps its time through later steps and a failover`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        #expect(try send(request(add), request(Counter.Add(by: 1, expiresIn: 1)), to: cluster) == ["1", "2"])
+        try cluster.pass(.seconds(4))
+        cluster.kill(try owner(in: cluster).node.rawValue)
+        try cluster.pass(.seconds(5))
+        cluster.performs = { engine, outputs in
+            for run in outputs.trials { engine.tried(run, .survived) }
+            return !outputs.trials.isEmpty
+        }
+        #expect(try send(request(add), request(add), to: cluster) == ["3", "refused"])
+        try cluster.pass(.milliseconds(900))
+        #expect(try balance(cluster) == "3")
+        try cluster.pass(.milliseconds(300))
+        #expect(try balance(cluster) == "0")
+        #expect(try owner(in: cluster).openWork.isEmpty)
+    }
+
+    @Test func `set cancels an expiry, and the next step starts another`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let set = try request(Counter.SetBalance(to: .min))
+        #expect(try send(request(add), set, to: cluster) == ["1", "1"])
+        try cluster.pass(.seconds(11))
+        #expect(try balance(cluster) == "\(Int64.min)")
+        _ = try send(request(Counter.Add(by: 0, expiresIn: 100)), to: cluster)
+        _ = try send(set, request(Counter.Add(by: 0, expiresIn: 1)), to: cluster)
+        try cluster.pass(.seconds(2))
+        #expect(try balance(cluster) == "0")
+    }
+
+    @Test func `a step right behind an uncommitted expiry starts the next one`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let add = try request(Counter.Add(by: 1, expiresIn: 1))
+        #expect(try send(add, to: cluster) == ["1"])
+        try cluster.pass(.milliseconds(900))
+        cluster.loses = { _, _ in true }
+        try cluster.pass(.milliseconds(200))
+        let token = cluster.ask(add, at: try owner(in: cluster).node)
+        cluster.loses = { _, _ in false }
+        try cluster.pass(.milliseconds(500))
+        #expect(text(cluster.responses[token]) == "1")
+        try cluster.pass(.seconds(1))
+        #expect(try balance(cluster) == "0")
+    }
+
+    @Test func `limits hold before the upgrade is finalized, and an expiry is refused`() throws {
+        var settings = EngineSettings()
+        settings.formats = FormatVersion.second...FormatVersion.third
+        let node = try LoneNode(settings: settings)
+        func send(_ command: some Command<Counter>) throws -> Response? {
+            let token = node.ask(try request(command))
+            return node.responses[token]
+        }
+        let refusal = try send(add)
+        #expect(text(refusal) == "format-holdout" && "\(refusal!)".contains("cluster finalize"))
+        #expect(try text(send(Counter.Add(by: 1, max: 1))) == "1")
+        #expect(try text(send(Counter.Add(by: 1, max: 1))) == "refused")
+        #expect(try text(send(Counter.SetBalance(to: 0))) == "1")
+        #expect(node.engine.openWork.isEmpty)
+    }
+}
