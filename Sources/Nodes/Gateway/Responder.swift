@@ -71,7 +71,7 @@ final class Responder: Sendable {
     func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
         guard method != .options else { return false }
         return target.utf8.starts(with: "/v1/entities/".utf8) || target.utf8.starts(with: "/v1/batch".utf8)
-            || application.serves(target)
+            || target.utf8.starts(with: "/v1/aggregates/".utf8) || application.serves(target)
     }
 
     // MARK: Answers

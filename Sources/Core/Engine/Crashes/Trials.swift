@@ -126,6 +126,7 @@ extension Engine {
             attempt: wasRunning ? .afterLoss : command.attempt, expectedRevision: command.expectedRevision,
             caller: command.caller, traceparent: command.traceparent)
         request.work = work
+        request.firstSentAfter = command.firstSentAfter
         return request
     }
 
