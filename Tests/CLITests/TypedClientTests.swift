@@ -12,8 +12,9 @@ import Testing
         static let kind = "none"
         static let commands: Commands<Self> = [
             "import": Import.self, "constructor": Import.self, "check-out": Import.self, "checkOut": Choose.self,
+            "erase": Choose.self, "prepare": Choose.self,
         ]
-        static let queries: Queries<Self> = ["state": Look.self, "then": Look.self]
+        static let queries: Queries<Self> = ["state": Look.self, "then": Look.self, "events": Look.self]
         var from = 0
         var parts: [Part] = []
 
@@ -43,7 +44,32 @@ import Testing
         mutating func apply(_ event: Event) {}
     }
 
-    private let client = TypedClient(program: "no \"program\"\n", kinds: [None.self, Request.self])
+    struct Batch: Entity {
+        static let kind = "batch"
+        static let commands: Commands<Self> = [:]
+        enum Event: Codable, Sendable { case done }
+        mutating func apply(_ event: Event) {}
+    }
+
+    private static let kinds: [any Entity.Type] = [None.self, Request.self, Batch.self]
+    private let client = TypedClient(program: "no \"program\"\n", kinds: kinds)
+
+    @Test func `kinds and messages keep their names, and the client's own methods give way`() {
+        let lines: [TypedClient.Language: [String]] = [
+            .python: [
+                "class Batch(Entity[", "def batch(self) -> Kind[", "batch_ = Cluster._batch", "def erase(self, body",
+                "def erase_(self, *, key", "def events_(self, *, after", "def prepare_(self)",
+            ],
+            .typescript: [
+                "class Batch extends", "readonly batch = kindOf<", "  batch_<Result>(", "  erase(body",
+                "  erase_(options", "  events_(options", "  get prepare_()",
+            ],
+        ]
+        for (language, lines) in lines {
+            let source = client.source(in: language)
+            for line in lines { #expect(source.contains(line), "\(line)") }
+        }
+    }
 
     @Test func `names that Python cannot have are changed, and stay what they are for the node`() throws {
         let source = client.source(in: .python)
@@ -73,7 +99,7 @@ import Testing
         guard let result = try runTool("python3", ["-B"], on: client.source(in: .python) + use, ending: ".py") else {
             return
         }
-        #expect(result.output == "/v1/entities/none?where=a%3C1\nentities() has no filter named select\n")
+        #expect(result.output == "/v1/entities/none?where=a%3C1&limit=1024\nentities() has no filter named select\n")
     }
 
     @Test func `names that TypeScript cannot have are changed, and stay what they are for the node`() throws {
@@ -85,7 +111,7 @@ import Testing
         ]
         for line in lines { #expect(source.contains(line), "\(line)") }
         guard
-            let result = try runTool("tsc", ["--strict", "--target", "es2022", "--noEmit"], on: source, ending: ".ts")
+            let result = try runTool("tsc", ["--strict", "--target", "es2022", "--noEmit", "--skipLibCheck"], on: source, ending: ".ts")
         else { return }
         #expect(result.code == 0, "\(result.output)")
     }
@@ -96,7 +122,7 @@ import Testing
         #expect(source.contains(#"Change<"done","#), "\(source)")
         #expect(
             source
-                == TypedClient(program: "no \"program\"\n", kinds: [None.self, Request.self]).source(in: .typescript))
+                == TypedClient(program: "no \"program\"\n", kinds: Self.kinds).source(in: .typescript))
     }
 
     @Test(arguments: [

@@ -1,79 +1,19 @@
 import Foundation
 import HoldfastProcesses
-import HoldfastTesting
 import Testing
-
-private func tool(_ name: String) -> String? {
-    ["/usr/bin/", "/usr/local/bin/", "/opt/homebrew/bin/"].map { $0 + name }.first {
-        FileManager.default.isExecutableFile(atPath: $0)
-    }
-}
 
 extension EndToEnd {
     /// The clients that `holdfast-examples client` prints, against a real node.
     @Suite struct Clients {
-        /// A language's tools. Tests are skipped if they are missing; CI has them all.
-        enum Runtime: String, CaseIterable {
-            case python, typescript
+        typealias Bench = ClientBench
+        typealias Runtime = ClientBench.Runtime
 
-            static let installed =
-                tool("python3") == nil
-                ? [] : allCases.filter { $0 == .python || tool("tsc") != nil && tool("node") != nil }
-        }
-
-        private struct Bench {
-            var stage: Stage
-            var runtime: Runtime
-            var node: ChildNode
-            var url: String
-
-            /// A node of the examples and the generated client.
-            init(_ stage: Stage, _ runtime: Runtime) async throws {
-                (self.stage, self.runtime) = (stage, runtime)
-                var launch = try stage.launch("node1")
-                launch.executable = try builtProgram("holdfast-examples")
-                launch.httpPort = try FreePorts.pick(1)[0]
-                url = "http://127.0.0.1:\(launch.httpPort!)"
-                node = try await stage.start(launch)
-                let source = try await stage.run(["client", runtime.rawValue], executable: launch.executable)
-                #expect(source.exit == .code(0), "\(source.errors)")
-                let names = ["pay", "expire"].filter { source.output.contains("\"\($0)\"") }
-                #expect(names == ["pay"], "a client has no method for an own command")
-                try write(source.output, to: runtime == .python ? "bank.py" : "bank.ts")
-                try write(#"{"type": "module"}"#, to: "package.json")
+        #if os(Linux)
+            @Test(.enabled(if: ProcessInfo.processInfo.environment["CI"] != nil))
+            func `in CI, no language and no type checker is left out`() {
+                #expect(Runtime.installed == Runtime.allCases && Bench.mypy != nil)
             }
-
-            private func write(_ text: String, to name: String) throws {
-                try text.write(toFile: "\(stage.folder)/\(name)", atomically: true, encoding: .utf8)
-            }
-
-            /// Starts a program that imports the client.
-            func start(_ program: String, _ arguments: String...) async throws -> ChildProcess {
-                try write(program, to: runtime == .python ? "main.py" : "main.ts")
-                if runtime == .typescript {
-                    let compiled = try await stage.run(
-                        [
-                            "--strict", "--target", "es2022", "--module", "es2022", "--outDir", stage.folder,
-                            "\(stage.folder)/main.ts",
-                        ], executable: tool("tsc")!)
-                    try #require(compiled.exit == .code(0), "\(compiled)")
-                }
-                let main = runtime == .python ? [tool("python3")!, "main.py"] : [tool("node")!, "main.js"]
-                return try ChildProcess.start(
-                    ChildProcess.Launch(
-                        executable: main[0], arguments: ["\(stage.folder)/\(main[1])"] + arguments,
-                        errorFile: "\(stage.folder)/main.err"))
-            }
-
-            func run(_ program: String, _ arguments: String...) async throws -> String {
-                let process = try await start(program, arguments.first ?? url)
-                let exit = await process.waitForExit(timeout: .seconds(60))
-                let errors = try? String(contentsOfFile: "\(stage.folder)/main.err", encoding: .utf8)
-                #expect(exit == .code(0), "\(process.output)\n\(errors ?? "")")
-                process.signal(SIGKILL)
-                return process.output
-            }
-        }
+        #endif
 
         @Test(arguments: Runtime.installed) func `the examples of the documentation run`(_ runtime: Runtime)
             async throws
@@ -198,13 +138,8 @@ extension EndToEnd {
         {
             try await Stage.run { stage in
                 let bench = try await Bench(stage, runtime)
-                try Self.front.write(toFile: "\(stage.folder)/front.py", atomically: true, encoding: .utf8)
-                let front = try ChildProcess.start(
-                    ChildProcess.Launch(
-                        executable: tool("python3")!, arguments: ["\(stage.folder)/front.py", bench.url],
-                        errorFile: "\(stage.folder)/front.err"))
+                let front = try await bench.startProxy(Self.front)
                 defer { front.signal(SIGKILL) }
-                #expect(await waitUntil(within: .seconds(20)) { front.output.hasSuffix("\n") })
                 let output = try await bench.run(Self.endings[runtime]!, String(front.output.dropLast()))
                 #expect(output == "500\noverloaded\n520 2\n540 3\n560 4\n401\n412\n")
                 let state = try await stage.run(

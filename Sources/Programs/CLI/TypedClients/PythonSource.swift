@@ -14,11 +14,12 @@ struct PythonSource {
             ["", "class _Filters(TypedDict, total=False):"] + ListParameter.filters.map { "    \($0.rawValue): str" }
             + [""]
         for declaration in client.declarations { lines += [""] + declare(declaration) + [""] }
-        for kind in client.kinds { lines += [""] + entity(kind) + [""] }
+        for kind in client.kinds { lines += [""] + preparer(kind) + ["", ""] + entity(kind) + [""] }
         lines += ["", "class Client(Cluster):", "    \"\"\"The entities of the program.\"\"\""]
         var names = UniqueNames(reserved: Self.keywords)
         // A member named `property` hides the decorator from all members after it.
         let members = client.kinds.map { (name: names.claim(Words.snake($0.name)), kind: $0) }
+        lines += ["", "    \(names.claim("batch")) = Cluster._batch"]
         for (name, kind) in members.filter({ $0.name != "property" }) + members.filter({ $0.name == "property" }) {
             lines += [
                 "", "    @property",
@@ -29,21 +30,62 @@ struct PythonSource {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    private func entity(_ kind: TypedClient.Kind) -> [String] {
+    /// The methods for a kind's messages. They get their names first, so that those of the client give way to them.
+    private func methods(of kind: TypedClient.Kind) -> (
+        messages: [(name: String, message: TypedClient.Message)], names: UniqueNames
+    ) {
         var names = UniqueNames(reserved: Self.keywords.union(["state"]))
+        let messages = kind.messages.map { (names.claim(Words.snake($0.name)), $0) }
+        return (messages, names)
+    }
+
+    private func parameters(of message: TypedClient.Message) -> String {
+        "self, body: " + type(message.body) + (message.isBodyNeeded ? "" : " | None = None")
+            + (message.isQuery ? "" : ", *, key: str | None = None, if_revision: int | None = None")
+    }
+
+    private func result(of message: TypedClient.Message) -> String {
+        message.isQuery ? type(message.reply) : "Receipt[\(type(message.reply))]"
+    }
+
+    private func preparer(_ kind: TypedClient.Kind) -> [String] {
+        ["class _\(kind.type)Preparer(_Preparer):", "    \"\"\"For batches of the kind `\(kind.name)`.\"\"\""]
+            + methods(of: kind).messages.flatMap { method, message -> [String] in
+                let name = Words.quoted(message.name)
+                let call = message.isQuery ? "_ask(\(name), body)" : "_send(\(name), body, key, if_revision)"
+                return [
+                    "", "    def \(method)(\(parameters(of: message))) -> Prepared[\(result(of: message))]:",
+                    "        return self.\(call)",
+                ]
+            }
+    }
+
+    private func entity(_ kind: TypedClient.Kind) -> [String] {
+        var (messages, names) = methods(of: kind)
+        // These come first, as a method named `property` or `str` would hide what they need.
         var lines = [
-            "class \(kind.type)(Entity[\(type(kind.state))]):",
-            "    \"\"\"One entity of the kind `\(kind.name)`.\"\"\"",
+            """
+            class \(kind.type)(Entity[\(type(kind.state))]):
+                \"""One entity of the kind `\(kind.name)`.\"""
+
+                @property
+                def \(names.claim("prepare"))(self) -> _\(kind.type)Preparer:
+                    \"""Its commands and queries, for a batch.\"""
+                    return _\(kind.type)Preparer(self)
+
+                def \(names.claim("events"))(self, *, after: int = 0) -> Iterator[\(recorded(kind))]:
+                    \"""Its events up to now, after a revision or from the first one on.\"""
+                    return self._events(after)
+
+                def \(names.claim("erase"))(self, *, key: str | None = None) -> Erased:
+                    \"""Erases its state and events on all nodes.\"""
+                    return self._erase(key)
+            """
         ]
-        for message in kind.messages {
-            let body = type(message.body) + (message.isBodyNeeded ? "" : " | None = None")
-            let options =
-                message.isQuery ? "is_local: bool = False" : "key: str | None = None, if_revision: int | None = None"
-            let reply = message.isQuery ? type(message.reply) : "Receipt[\(type(message.reply))]"
-            lines += [
-                "",
-                "    def \(names.claim(Words.snake(message.name)))(self, body: \(body), *, \(options)) -> \(reply):",
-            ]
+        for (method, message) in messages {
+            let options = message.isQuery ? "*, is_local: bool = False" : "wait: int | None = None"
+            let reply = result(of: message)
+            lines += ["", "    def \(method)(\(parameters(of: message)), \(options)) -> \(reply):"]
             if let refusal = message.refusal {
                 lines.append("        \"\"\"The refusal is \(type(refusal).replacing("\"", with: "'")).\"\"\"")
             }
@@ -51,10 +93,23 @@ struct PythonSource {
             if message.isQuery {
                 lines += ["        reply: \(reply) = self._ask(\(name), body, is_local)", "        return reply"]
             } else {
-                lines.append("        return self._send(\(name), body, key, if_revision)")
+                lines.append("        return self._send(\(name), body, key, if_revision, wait)")
             }
         }
         return lines
+    }
+
+    /// The type of one entity's events.
+    private func recorded(_ kind: TypedClient.Kind) -> String {
+        guard case .events(let events) = client.declarations.first(where: { .named($0.name) == kind.event })?.content
+        else { return "Any" }
+        return choices(events, of: "Recorded").joined(separator: " | ")
+    }
+
+    private func choices(_ events: [Declaration.Member], of generic: String) -> [String] {
+        events.isEmpty
+            ? ["\(generic)[str | None, Any]"]
+            : events.map { "\(generic)[Literal[\(Words.quoted($0.name))], \(type($0.type))]" }
     }
 
     private func declare(_ declaration: Declaration) -> [String] {
@@ -65,9 +120,8 @@ struct PythonSource {
             return dictionary(
                 name, members.map { Declaration.Member(name: $0.name, type: $0.type, isRequired: false) },
                 note: "One of these members.")
-        case .events([]): return ["\(name) = Change[str | None, Any]"]
         case .events(let events):
-            let types = events.map { "Change[Literal[\(Words.quoted($0.name))], \(type($0.type))]" }
+            let types = choices(events, of: "Change")
             return types.count == 1
                 ? ["\(name) = \(types[0])"]
                 : ["\(name) = ("] + types.enumerated().map { ($0.offset == 0 ? "    " : "    | ") + $0.element } + [")"]

@@ -26,22 +26,49 @@ struct TypeScriptSource {
                 "  readonly \(names.claim(Words.camel(kind.name))) = kindOf<\(types)>(this, \(Words.quoted(kind.name)), \(kind.type));"
             )
         }
+        lines.append(
+            """
+
+              /** Sends any number of requests, a thousand at a time, and returns the result or error of each, in their order. A batch is not atomic. */
+              \(names.claim("batch"))<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
+                return this._batch(requests);
+              }
+            """)
         return (lines + ["}"]).joined(separator: "\n") + "\n"
     }
 
     private func entity(_ kind: TypedClient.Kind) -> [String] {
         var names = UniqueNames(reserved: ["constructor", "state", "then"])
         var lines = ["export class \(kind.type) extends Entity<\(type(kind.state))> {"]
+        var prepared: [String] = []
         for message in kind.messages {
             let (body, reply) = (type(message.body) + (message.isBodyNeeded ? "" : " = {}"), type(message.reply))
+            let (method, name) = (names.claim(Words.camel(message.name)), Words.quoted(message.name))
             if let refusal = message.refusal { lines.append("  /** The refusal is \(type(refusal)). */") }
             let (options, result, call) =
                 message.isQuery ? ("AskOptions", reply, "_ask") : ("SendOptions", "Receipt<\(reply)>", "_send")
-            lines.append(
-                "  \(names.claim(Words.camel(message.name)))(body: \(body), options: \(options) = {}): Promise<\(result)> {"
+            lines.append("  \(method)(body: \(body), options: \(options) = {}): Promise<\(result)> {")
+            lines += ["    return this.\(call)(\(name), body, options);", "  }"]
+            prepared.append(
+                message.isQuery
+                    ? "      \(method): (body: \(body)) => this._prepareQuery<\(reply)>(\(name), body),"
+                    : "      \(method): (body: \(body), options: _PrepareOptions = {}) => this._prepareCommand<\(reply)>(\(name), body, options),"
             )
-            lines += ["    return this.\(call)(\(Words.quoted(message.name)), body, options);", "  }"]
         }
+        // These get their names last, so that they give way to those of messages.
+        lines += ["  /** Its commands and queries, for a batch. */", "  get \(names.claim("prepare"))() {"]
+        lines += ["    return {"] + prepared + ["    };", "  }"]
+        lines.append(
+            """
+              /** Its events up to now, after a revision or from the first one on. */
+              \(names.claim("events"))(options: { after?: number } = {}): AsyncIterableIterator<Recorded<\(type(kind.event))>> {
+                return this._events(options.after);
+              }
+              /** Erases its state and events on all nodes. */
+              \(names.claim("erase"))(options: { key?: string } = {}): Promise<Erased> {
+                return this._erase(options.key);
+              }
+            """)
         return lines + ["}"]
     }
 

@@ -67,18 +67,14 @@ package struct TypedClient {
     }
 
     /// Names that the clients declare or take from their language. A kind's type with such a name would hide them, so it
-    /// is renamed. `ClientNameTests` finds names in the generated code that are missing here.
+    /// is renamed. `ClientNameTests` finds names in the generated code that are missing here. A new name
+    /// must be one that no kind is likely to have, as a renamed type breaks the programs that import it.
     static let reservedTypes: Set<String> = [
         // In both languages.
-        "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity", "ErrorDetails", "FeedOptions",
-        "HoldfastError", "Kind", "Listed", "NotCommitted", "OutcomeUnknown", "Receipt", "Refused", "SendOptions",
-        "Snapshot",
+        "Aggregated", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity", "Erased", "ErrorDetails", "FeedOptions", "HoldfastError", "Iterable", "Kind", "Listed", "NotCommitted", "OutcomeUnknown", "Prepared", "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot",
         // In TypeScript.
-        "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN",
-        "Number", "Object", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder", "URL",
-        "Uint8Array",
+        "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN", "Number", "Object", "Omit", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder", "TextEncoder", "URL", "Uint8Array",
         // In Python.
-        "Any", "Callable", "Exception", "False", "Generic", "Iterator", "Literal", "LookupError", "None", "NotRequired",
-        "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict", "Unpack", "ValueError",
+        "Any", "BlockingIOError", "Callable", "Exception", "False", "Generic", "IndexError", "Iterator", "Literal", "LookupError", "None", "NotRequired", "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict", "Unpack", "ValueError",
     ]
 }
