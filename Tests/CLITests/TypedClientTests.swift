@@ -111,7 +111,8 @@ import Testing
         ]
         for line in lines { #expect(source.contains(line), "\(line)") }
         guard
-            let result = try runTool("tsc", ["--strict", "--target", "es2022", "--noEmit", "--skipLibCheck"], on: source, ending: ".ts")
+            let result = try runTool(
+                "tsc", ["--strict", "--target", "es2022", "--noEmit", "--skipLibCheck"], on: source, ending: ".ts")
         else { return }
         #expect(result.code == 0, "\(result.output)")
     }

@@ -23,17 +23,19 @@ extension EndToEnd {
                 let page = try String(
                     contentsOfFile: ReadmeScript.root + "/docs/guides/typed-clients.md", encoding: .utf8)
                 let fence = runtime == .python ? "```python\n" : "```ts\n"
-                let example = try #require(
-                    page.components(separatedBy: fence).dropFirst().first?.components(separatedBy: "```").first)
-                // One of the two nodes that it names is down.
-                let output = try await bench.run(
-                    example.replacing("http://127.0.0.1:7482", with: bench.url).replacing(
-                        ":7481", with: ":\(try FreePorts.pick(1)[0])"))
+                // One of the two nodes that they name is down.
+                let down = ":\(try FreePorts.pick(1)[0])"
+                var output = ""
+                for block in page.components(separatedBy: fence).dropFirst() {
+                    let example = block.components(separatedBy: "```")[0]
+                    output += try await bench.run(
+                        example.replacing("http://127.0.0.1:7482", with: bench.url).replacing(":7481", with: down))
+                }
                 switch runtime {
                 case .python:
-                    #expect(
-                        output == "500 1\n{'overdrawn': {'balance': 500}}\n500 False\nalice deposited {'cents': 500}\n")
-                case .typescript: #expect(output == "500 1\nthere are only 500\nalice 500\n")
+                    let first = "500 1\n{'overdrawn': {'balance': 500}}\n500 False\nalice deposited {'cents': 500}\n"
+                    #expect(output == first + "False\nrefused\nTrue\n")
+                case .typescript: #expect(output == "500 1\nthere are only 500\nalice 500\n300\n300\n")
                 }
             }
         }

@@ -71,10 +71,16 @@ package struct TypedClient {
     /// must be one that no kind is likely to have, as a renamed type breaks the programs that import it.
     static let reservedTypes: Set<String> = [
         // In both languages.
-        "Aggregated", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity", "Erased", "ErrorDetails", "FeedOptions", "HoldfastError", "Iterable", "Kind", "Listed", "NotCommitted", "OutcomeUnknown", "Prepared", "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot",
+        "Aggregated", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity", "Erased", "ErrorDetails",
+        "FeedOptions", "HoldfastError", "Iterable", "Kind", "Listed", "NotCommitted", "OutcomeUnknown", "Prepared",
+        "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot",
         // In TypeScript.
-        "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN", "Number", "Object", "Omit", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder", "TextEncoder", "URL", "Uint8Array",
+        "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN",
+        "Number", "Object", "Omit", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder",
+        "TextEncoder", "URL", "Uint8Array",
         // In Python.
-        "Any", "BlockingIOError", "Callable", "Exception", "False", "Generic", "IndexError", "Iterator", "Literal", "LookupError", "None", "NotRequired", "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict", "Unpack", "ValueError",
+        "Any", "BlockingIOError", "Callable", "Exception", "False", "Generic", "IndexError", "Iterator", "Literal",
+        "LookupError", "None", "NotRequired", "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict",
+        "Unpack", "ValueError",
     ]
 }
