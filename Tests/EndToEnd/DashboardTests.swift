@@ -43,6 +43,59 @@ extension EndToEnd {
             }
         }
 
+        @Test func `entities are sorted across shards`() async throws {
+            try await run { page, address in
+                let ids = "[...$('entities').rows].map(row => row.cells[0].textContent)"
+                try await page.open("\(address)#kind=counter&order=balance+desc")
+                try await page.expect(ids, has: "rich,<img src=x>,poor")
+                _ = try await page.value(of: "($('order').value = 'balance', $('find').requestSubmit())")
+                try await page.expect(ids, has: "poor,<img src=x>,rich")
+                _ = try await page.value(of: "find(null, 2)")
+                try await page.expect("$('found').textContent", has: "The first 2 by balance.")
+                _ = try await page.value(of: "$('more').click()")
+                try await page.expect("$('found').textContent", has: "3 found.")
+            }
+        }
+
+        @Test func `what is not known during a failover is not shown as a number, or as up`() async throws {
+            try await run { page, address in
+                try await page.open(address)
+                try await page.expect("$('members').textContent", has: "up")
+                _ = try await page.value(of: "globalThis.fetch = () => Promise.reject(new Error('gone'))")
+                try await page.expect("$('summary').textContent", has: "node does not answer")
+                let members = "[$('members').rows[0].cells[3].textContent, $('members').querySelector('.good')]"
+                #expect(try await page.value(of: members) == "unknown,")
+
+                // A shard whose new owner has not reported yet, and then knows nothing of a voter.
+                let shown = try await page.value(
+                    of: """
+                        (() => {
+                          let seconds = 0;
+                          performance.now = () => 1000 * seconds++;
+                          const shown = [[1, 437000], [1, 437450], [], [2, 437900], [2, 438300]].map(([term, commit]) => {
+                            cluster.shards = [{ shard: "counter/0", term, commit, voters: [1], behind: { 1: commit } }];
+                            showRate();
+                            return $("rate").textContent;
+                          });
+                          showMembers(true);
+                          return [...shown.slice(1), $("members").rows[0].cells[6].textContent];
+                        })()
+                        """)
+                #expect(shown == "450/s,?/s,?/s,400/s,?")
+
+                let isCut = """
+                    [0.05, 450, 92015, 150000, 4e7].some(top => (plot($("plot-rate"), [{ values: [top] }], " ms"),
+                      [...$("plot-rate").querySelectorAll("text")].some(label => label.getBBox().x < 0)))
+                    """
+                #expect(try await page.value(of: isCut) == "false")
+                let advice = """
+                    (cluster.problems = [{ name: "a", message: "<b>", advice: "Run `cluster remove 2`." }], showProblems(),
+                      [$("problems").textContent, $("problems").querySelector("code").textContent])
+                    """
+                #expect(try await page.value(of: advice) == "a?<b>Run cluster remove 2.,cluster remove 2")
+            }
+        }
+
         @Test func `an entity takes commands, and shows what each event changed`() async throws {
             try await run { page, address in
                 try await page.open("\(address)#kind=counter&id=poor")

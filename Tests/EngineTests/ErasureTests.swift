@@ -70,6 +70,22 @@ import Testing
         #expect(try (document(erasure()) as ErasureReceipt).revision == first.revision + 2)
     }
 
+    @Test func `an erasure for a revision leaves an entity that has changed, and a late copy gets the first answer`() throws {
+        try send("sold")
+        var request = ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, topic: try erasure())
+        request.expectedRevision = 1
+        try send("sold")
+        guard case .failed(let failure) = try answer(.shard(request)) else { throw LoneNode.Unanswered() }
+        #expect(failure.outcome == .invalid && failure.failure.code == .revisionMismatch)
+
+        request.expectedRevision = 2
+        let first = try answer(.shard(request))
+        guard case .document(let receipt) = first else { throw LoneNode.Unanswered() }
+        #expect(try JSON.decode(ErasureReceipt.self, from: receipt).revision == 3)
+        try send("sold")
+        #expect(try answer(.shard(request)) == first)
+    }
+
     @Test func `a node is clean only once its files are`() throws {
         var blocked = WipeState()
         (blocked.isPending, blocked.isBlocked) = (true, true)

@@ -22,7 +22,9 @@ import Testing
     ]
 
     @Test func `are read as they were written, and refused when cut short`() throws {
-        for question in questions {
+        var erasure = ShardQuestion(kind: "counter", shard: 1, topic: .erase([97], traces: [98]))
+        (erasure.requestKey, erasure.expectedRevision) = ([99], 14)
+        for question in questions + [erasure] {
             var writer = ByteWriter()
             writer.write(Request.shard(question))
             var reader = ByteReader(writer.bytes)

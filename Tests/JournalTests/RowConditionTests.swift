@@ -49,6 +49,19 @@ import Testing
         #expect(error?.message.hasPrefix("the expression cannot be used: ") == true)
     }
 
+    @Test(arguments: [
+        "sum(state->>'balance')", "count(*)", "revision = max(revision)", "(SELECT sum(revision))", "rank() OVER ()",
+    ])
+    func `an aggregate function over entities is refused, as it would see only one`(expression: String) {
+        #expect(throws: ConditionError.aggregateFunction) { try RowCondition(expression) }
+        #expect(throws: ConditionError.aggregateFunction) { try RowCondition(select: expression) }
+        #expect(throws: ConditionError.aggregateFunction) { try RowCondition(value: expression) }
+    }
+
+    @Test func `an aggregate function over a part of one state is allowed`() throws {
+        #expect(try holds("(SELECT sum(value) FROM json_each(state)) = max(6, 1)", state: "[1,2,3]"))
+    }
+
     @Test func `what takes too long is ended`() {
         let items = "[" + (0..<2_000).map(String.init).joined(separator: ",") + "]"
         let begun = ContinuousClock.now

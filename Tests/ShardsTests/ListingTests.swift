@@ -28,6 +28,42 @@ import Testing
         #expect(leader.replica.machine.changedEntities { $0 == [97] }?.isEmpty == true)
     }
 
+    @Test func `an erased entity that is not in memory is hidden until the checkpoint has removed it`() throws {
+        var leader = try Leader()
+        _ = try leader.run(.increment("a", by: 1))
+        try leader.replica.checkpoint()
+        try leader.replica.restart()
+        var follower = leader.replica
+        try leader.erase("a")
+        try leader.commit()
+        try follower.follow(leader.log)
+        func isHidden(_ id: UInt8, at revision: UInt64) -> Bool {
+            follower.machine.staleStates.isErased(
+                EntityRow(entity: [id], stored: StoredState(revision: revision, state: Array("{}".utf8))))
+        }
+        #expect(changed(follower) == [], "memory does not hide the journal's row")
+        #expect(isHidden(97, at: 1) && !isHidden(97, at: 3) && !isHidden(98, at: 1))
+        let begun = follower.machine.beginCheckpoint()
+        #expect(isHidden(97, at: 1))
+        _ = follower.machine.makeCheckpoint()
+        #expect(isHidden(97, at: 1))
+        follower.machine.checkpointWritten(try #require(begun))
+        #expect(!isHidden(97, at: 1))
+    }
+
+    @Test func `a state of an earlier version is known as such`() throws {
+        struct Second: Entity {
+            static let kind = "counter"
+            static let version: UInt32 = 2
+            func apply(_: Never) {}
+        }
+        let machine = try Replica(KindRuntime(Second.self)).machine
+        let found = [1, machine.codeID].map {
+            machine.staleStates.isOfOtherCode(StoredState(revision: 1, state: Array("{}".utf8), version: $0))
+        }
+        #expect(found == [true, false])
+    }
+
     @Test func `states that a follower never had are loaded first`() throws {
         var leader = try Leader()
         _ = try leader.run(.increment("a", by: 1))

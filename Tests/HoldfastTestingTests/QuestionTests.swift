@@ -1,0 +1,178 @@
+import Holdfast
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastTesting
+import Synchronization
+import Testing
+
+@testable import HoldfastClient
+
+/// Aggregates, sorted lists, states at a time, and erasing many entities, through a client.
+@Suite(.timeLimit(.minutes(2))) struct QuestionTests {
+    private func code(_ body: () async throws -> Any) async -> Failure.Code? {
+        await #expect(throws: Failure.self) { _ = try await body() }?.code
+    }
+
+    private func fill(_ counters: EntityCollection<Counter>, _ balances: [(String, Int64)]) async throws {
+        try await withThrowingDiscardingTaskGroup { group in
+            for (id, balance) in balances { group.addTask { try await counters[id].send(Counter.Increment(by: balance)) } }
+        }
+    }
+
+    /// The counters of a cluster, through something that may answer requests in its place.
+    private func counters(
+        behind real: EntityCollection<Counter>, _ intercept: @escaping @Sendable (ShardQuestion) async -> Response?
+    ) -> EntityCollection<Counter> {
+        EntityCollection(channel: Intercepted(real: real.channel, intercept: intercept), timeout: real.timeout)
+    }
+
+    @Test func `aggregates and the top ten span all shards`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 10) { cluster in
+            let counters = try await cluster.entities(Counter.self)
+            #expect(try await counters.sum(of: "balance") == 0)
+            #expect(try await counters.minimum(of: "balance", as: Int64.self) == nil)
+            try await fill(counters, (1...31).map { ("acme:2026-12-\($0)", Int64($0)) } + [("b", 31), ("B", 31)])
+
+            let used = try await counters.sum(of: "balance", prefix: "acme:2026-12")
+            let topTen = try await counters.list(orderBy: "balance desc", limit: 10)
+            #expect(used == 496 && topTen.map(\.state?.balance) == [31, 31, 31, 30, 29, 28, 27, 26, 25, 24])
+            #expect(topTen.prefix(3).map(\.id) == ["B", "acme:2026-12-31", "b"])
+            #expect(try await counters.count(where: "state->>'balance' > 29") == 4)
+            #expect(try await counters.minimum(of: "id", as: String.self) == "B")
+            #expect(try await counters.maximum(of: "balance", as: Int.self, where: "state->>'balance' < 9") == 8)
+            let doubled = try await counters.list(select: "state->>'balance' * 2", as: Int.self, orderBy: "balance", limit: 2)
+            #expect(doubled.map(\.state) == [2, 4])
+            #expect(await code { try await counters.list(orderBy: "balance", limit: 1_025) } == .malformed)
+            #expect(await code { try await counters.sum(of: "") } == .malformed)
+
+            try await fill(counters, [("big1", .max), ("big2", 1)])
+            #expect(await code { try await counters.sum(of: "balance", prefix: "big") } == .badExpression)
+            try await fill(counters, [("big3", -2)])
+            #expect(try await counters.sum(of: "balance", prefix: "big") == .max - 1)
+            try await counters["big1"].erase()
+            #expect(try await counters.sum(of: "balance", prefix: "big") == -1)
+        }
+    }
+
+    @Test func `a sum is exact if the owner dies between two pages, and fails if a shard does not answer`() async throws {
+        try await TestCluster.run(kinds: [Counter.self], shards: 3) { cluster in
+            let real = try await cluster.entities(Counter.self)
+            try await fill(real, (1...60).map { ("c\($0)", Int64($0)) })
+            // The first page of each shard ends at c3, and a node dies before the next ones.
+            let paged = counters(behind: real) { question in
+                guard case .entities(var selection) = question.topic else { return nil }
+                guard selection.after.isEmpty else {
+                    await cluster.kill(0)
+                    return nil
+                }
+                selection.condition = "id <= 'c3'" + selection.condition
+                let first = ShardQuestion(kind: question.kind, shard: question.shard, topic: .entities(selection))
+                var page: EntityPage? = try? await real.channel.perform(.shard(first), timeout: real.timeout).decoded()
+                page?.next = "c3"
+                return .document((try? JSON.encode(page)) ?? [])
+            }
+            #expect(try await paged.sum(of: "balance") == 1_830)
+
+            let failures: [(Response, Failure.Code)] = [
+                (.failed(RequestFailure(.notCommitted, .timedOut, "no owner")), .timedOut),
+                (.document(Array(#"{"entities":[]}"#.utf8)), .unreadableReply),
+            ]
+            for (response, expected) in failures {
+                let partial = counters(behind: real) { $0.shard == 2 ? response : nil }
+                #expect(await code { try await partial.sum(of: "balance") } == expected)
+                #expect(await code { try await partial.list(orderBy: "balance", limit: 1) } == expected)
+            }
+        }
+    }
+
+    @Test func `the state at a time, across pages of events and after an erasure`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
+            let counters = try await cluster.entities(Counter.self)
+            let counter = counters["a"]
+            func check(after origin: UInt64) async throws -> Moment {
+                // The last event is later than the others.
+                try await Task.sleep(for: .milliseconds(3))
+                try await counter.send(Counter.Increment(by: 1))
+                let times = try await counter.events(after: origin).reduce(into: []) { $0.append($1.recordedAt) }
+                for time in [times[0], times[times.count - 2], times[times.count - 1], Moment(milliseconds: .max)] {
+                    let (past, count) = (try await counter.state(asOf: time), times.count { $0 <= time })
+                    #expect(past.state.balance == count && past.revision == origin + UInt64(count))
+                }
+                return times[0] + .milliseconds(-1)
+            }
+            #expect(try await counter.state(asOf: Moment(milliseconds: 0)).revision == 0)
+            for _ in 0..<11 { try await fill(counters, Array(repeating: ("a", 1), count: 100)) }
+            let before = try await check(after: 0)
+            #expect(try await counter.state(asOf: before).state.balance == 0)
+
+            let origin = try await counter.erase()
+            #expect(await code { try await counter.state(asOf: before + .milliseconds(1)) } == .erased)
+            try await fill(counters, Array(repeating: ("a", 1), count: 3))
+            let between = try await check(after: origin)
+            #expect(await code { try await counter.state(asOf: between) } == .erased)
+        }
+    }
+
+    @Test func `only what was counted is erased, and only as it was counted`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 3) { cluster in
+            let counters = try await cluster.entities(Counter.self)
+            try await fill(counters, (1...40).map { ("acme:\($0)", 1) } + [("other", 1)])
+            #expect(await code { try await counters.prepareErasure() } == .malformed)
+
+            let erasure = try await counters.prepareErasure(prefix: "acme:")
+            try await fill(counters, [("acme:new", 1), ("acme:7", 1)])
+            var groups = 0
+            let interrupted = await erasure.erase {
+                groups += 1
+                return groups > 1 ? "interrupted" : nil
+            }
+            #expect(interrupted.remaining == 8 && interrupted.unfinished == "interrupted")
+            #expect(try await counters.count() == 42 - interrupted.erased)
+
+            let report = await erasure.erase()
+            #expect([report.counted, report.erased, report.changed, report.remaining] == [40, 39, 1, 0])
+            #expect(report.unfinished != nil)
+            try await fill(counters, [("acme:1", 1)])
+            #expect(await erasure.erase().erased == 39, "and it leaves the new acme:1")
+            let left = try await counters.list(orderBy: "id", limit: 10).map(\.id)
+            #expect(left == ["acme:1", "acme:7", "acme:new", "other"])
+        }
+    }
+
+    @Test func `erasures without an answer are unknown, and end the run if none has one`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
+            let real = try await cluster.entities(Counter.self)
+            try await fill(real, (10..<50).map { ("c\($0)", 1) })
+            let isSilent = Atomic(true)
+            let erasure = try await counters(behind: real) { question in
+                guard case .erase(let id, _) = question.topic, isSilent.load(ordering: .relaxed) else { return nil }
+                if id == Array("c10".utf8) { return .failed(RequestFailure(.notCommitted, .overloaded, "busy")) }
+                _ = await real.channel.perform(.shard(question), timeout: real.timeout)
+                return .failed(RequestFailure(.unknown, .timedOut, "no answer"))
+            }.prepareErasure(where: "true")
+            let report = await erasure.erase()
+            #expect([report.erased, report.unknown, report.remaining] == [0, 31, 9])
+            #expect(report.unfinished == "“c10”: busy")
+            isSilent.store(false, ordering: .relaxed)
+            let again = await erasure.erase()
+            #expect(again.erased == 40 && again.unfinished == nil)
+            #expect(try await real.count() == 0)
+        }
+    }
+}
+
+private struct Intercepted: ClusterAccess {
+    var real: any ClusterAccess
+    var intercept: @Sendable (ShardQuestion) async -> Response?
+
+    func perform(_ request: Request, timeout: Duration) async -> Response {
+        if case .shard(let question) = request, let response = await intercept(question) { return response }
+        return await real.perform(request, timeout: timeout)
+    }
+
+    func entities<E: Entity>(_ kind: E.Type, shards: Int) -> EntityCollection<E> {
+        EntityCollection(channel: self, timeout: .seconds(10))
+    }
+}

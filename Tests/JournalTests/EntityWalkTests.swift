@@ -1,0 +1,79 @@
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastProtocol
+import HoldfastShards
+import Testing
+
+@testable import HoldfastJournal
+
+/// An owner's part of an aggregate or a sorted list.
+@Suite struct EntityWalkTests {
+    private func row(_ id: String, _ value: String, isQuarantined: Bool = false) -> EntityRow {
+        EntityRow(
+            entity: Array(id.utf8),
+            stored: StoredState(
+                revision: 1, state: Array(#"{"n":\#(value)}"#.utf8), unapplied: isQuarantined ? Array("[1]".utf8) : nil))
+    }
+
+    /// The page as the caller reads it.
+    private func page(_ query: ListQuery, _ rows: [EntityRow], limit: UInt32 = 100) throws -> EntityPage {
+        var walk = try EntityWalk(EntitySelection(query, after: [], limit: limit))
+        for row in rows { try walk.take(row, isHidden: false, StaleStates()) }
+        return try JSON.decode(EntityPage.self, from: JSON.encode(walk.page(isLast: true)))
+    }
+
+    @Test func `a part of a sum is exact, also beyond 64 bits`() throws {
+        let rows = [row("a", "\(Int64.max)"), row("b", "\(Int64.max - 1)"), row("c", "9007199254740993")]
+        let part = try #require(try page([.count: "1", .sum: "n", .min: "n", .max: "n"], rows).aggregate)
+        #expect(part.count == 3 && part.sum == 2 * Int128(Int64.max) - 1 + 9_007_199_254_740_993)
+        #expect(part.min == 9_007_199_254_740_993 && part.max == .integer(.max))
+    }
+
+    @Test(arguments: [
+        ("n", "1.5"), ("n", #""7""#), ("n", "null"), ("misspelt", "1"), ("n", "18446744073709551615"),
+        ("state->>'n' * 2", "\(Int64.max)"),
+    ])
+    func `a value that is not an integer fails the sum`(value: String, stored: String) {
+        let error = #expect(throws: ConditionError.self) { try page([.count: "1", .sum: value], [row("a", stored)]) }
+        #expect(error?.code == .badExpression && error?.message.contains("“a”") == true)
+    }
+
+    @Test func `values sort as in SQLite, with null last and ties by the ids' bytes`() throws {
+        let rows = [
+            row("null", "null"), row("text", #""1""#), row("odd", "9007199254740993"), row("real", "9007199254740992.0"),
+            row("ä", "2"), row("a", "2.0"), row("Z", "2"), row("half", "2.5"), row("minus", "-2.5"),
+        ]
+        let ascending = ["minus", "Z", "a", "ä", "half", "real", "odd", "text", "null"]
+        let descending = ["text", "odd", "real", "half", "Z", "a", "ä", "minus", "null"]
+        for (order, ids) in [("n", ascending), ("state->>'n' ASC", ascending), (" n  desc ", descending)] {
+            for limit in 1...rows.count {
+                let found = try page([.order: order], rows, limit: UInt32(limit))
+                #expect(found.entities.map(\.id) == Array(ids.prefix(limit)) && found.keys?.count == limit)
+            }
+        }
+        let extremes = try page([.count: "1", .min: "n", .max: "id"], rows).aggregate
+        #expect(extremes?.min == -2.5 && extremes?.max == "ä")
+    }
+
+    @Test func `a state that cannot be read fails whatever depends on it`() throws {
+        let placeholder = EntityRow(entity: [98], stored: StoredState(revision: 2, state: Array("null".utf8)))
+        for unreadable in [row("b", "2", isQuarantined: true), placeholder] {
+            let rows = [row("a", "1"), unreadable]
+            let queries: [ListQuery] = [
+                [.count: "1", .max: "n"], [.count: "1", .condition: "STATE->>'n' > 0"], [.order: "n"],
+                [.revisions: "1", .condition: "state->>'n' IS NULL"],
+            ]
+            for query in queries {
+                #expect(#expect(throws: ConditionError.self) { try page(query, rows) }?.code == .quarantined)
+            }
+            #expect(try page([.count: "1"], rows).aggregate?.count == 2)
+            #expect(try page([.count: "1", .sum: "n", .condition: "id != 'b'"], rows).aggregate?.sum == 1)
+            #expect(try page([.revisions: "1"], rows).entities.map(\.revision) == [1, 2])
+        }
+    }
+
+    @Test func `a parameter of a newer program is refused`() {
+        let condition = String(repeating: "\0", count: ListParameter.packed.count) + "x"
+        #expect(throws: ConditionError.zeroByte) { try EntityWalk(EntitySelection(condition: condition, limit: 1)) }
+    }
+}
