@@ -71,6 +71,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("format-holdout", 409, [65], "A member is away or runs an older program: upgrade it first."),
         ErrorCode("full", nil, [74, 69], "The disk has less free space than its reserve: free space."),
         ErrorCode("history-trimmed", 410, [66], "The events before that revision are no longer kept."),
+        ErrorCode(
+            "in-doubt", nil, [65],
+            "A load was interrupted, and the keys of some lines are forgotten since: see `--skip-doubtful`."),
         ErrorCode("in-use", nil, [69], "Another process has the folder or journal open."),
         ErrorCode("join", nil, [69], "No seed answered, or it refused the node."),
         ErrorCode("journal", nil, [74], "The journal cannot be used, or its disk failed."),
@@ -142,6 +145,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("shard-count-fixed", 400, [64], "The kind has another number of shards."),
         ErrorCode("shard-count-out-of-range", 400, [64], "A kind cannot have so many shards."),
         ErrorCode("shards-missing", nil, [65], "The backup lacks shards."),
+        ErrorCode(
+            "similar-load", nil, [65],
+            "The file resembles one that was loaded, and may count twice: see `--grown` and `--label`."),
         ErrorCode("stale-journal", 409, [65, 74], "The folder is an old copy, or runs twice: run `node repair`."),
         ErrorCode("states-differ", nil, [1], "Replicas hold different states: run `entity rebuild`."),
         ErrorCode("status-conflict", 409, [65], "The node's status does not allow this."),
