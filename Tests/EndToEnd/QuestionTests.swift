@@ -8,7 +8,9 @@ extension EndToEnd {
         @Test func `counters are summed, ranked, read at a time and erased, also after a restart`() async throws {
             try await Stage.run { stage in
                 var node = try await stage.startOne()
-                for (id, by) in [("a1", Int64(5)), ("a2", 7), ("b", 6)] { _ = try await stage.increment(id, by: by, at: node) }
+                for (id, by) in [("a1", Int64(5)), ("a2", 7), ("b", 6)] {
+                    _ = try await stage.increment(id, by: by, at: node)
+                }
                 node.kill()
                 _ = await node.waitForExit()
                 node = try await stage.restart(node)
@@ -23,7 +25,8 @@ extension EndToEnd {
                 try await expect("entity aggregate counter --max balance --count --min id", "3\t\"a1\"\t7")
                 try await expect("entity aggregate counter --sum balance --json", #"{"count":3,"sum":18}"#)
                 try await expect("counter sum --prefix ''", "is empty", exit: 64)
-                try await expect("entity list counter --order-by balance+desc --limit 2 --select (0)", "a2\t1\t0\nb\t1\t0")
+                try await expect(
+                    "entity list counter --order-by balance+desc --limit 2 --select (0)", "a2\t1\t0\nb\t1\t0")
                 try await expect("entity list counter --order-by balance", "needs a --limit", exit: 64)
 
                 try await expect("counter get a1 b --at 1d", "a1\t0\nb\t0")

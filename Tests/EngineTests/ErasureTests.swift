@@ -70,7 +70,9 @@ import Testing
         #expect(try (document(erasure()) as ErasureReceipt).revision == first.revision + 2)
     }
 
-    @Test func `an erasure for a revision leaves an entity that has changed, and a late copy gets the first answer`() throws {
+    @Test func `an erasure for a revision leaves an entity that has changed, and a late copy gets the first answer`()
+        throws
+    {
         try send("sold")
         var request = ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, topic: try erasure())
         request.expectedRevision = 1

@@ -14,12 +14,14 @@ import Testing
                 let path = "/v1/entities/counter/\(id)/increment"
                 _ = try await HTTPAnswer.to("POST", path, body: #"{"by":\#(by)}"#, at: address)
             }
-            try await body { try await HTTPAnswer.to($0, "/v1/" + $1, body: $0 == "POST" ? #"{"by":1}"# : nil, at: address) }
+            try await body {
+                try await HTTPAnswer.to($0, "/v1/" + $1, body: $0 == "POST" ? #"{"by":1}"# : nil, at: address)
+            }
         }
     }
 
     @Test func `a list is sorted, and an aggregate has what was asked for`() async throws {
-        try await run { ask in
+        try await run { (ask) async throws in
             for (path, body) in [
                 (
                     "entities/counter?order-by=balance+desc&limit=2&prefix=a&select=(1)",
@@ -36,7 +38,7 @@ import Testing
     }
 
     @Test func `bad questions say what is wrong`() async throws {
-        try await run { ask in
+        try await run { (ask) async throws in
             for (path, code, words) in [
                 ("aggregates/counter?sum=balance", "bad-expression", "overflows"),
                 ("aggregates/counter?sum=balanse", "bad-expression", "is null"),
@@ -57,7 +59,7 @@ import Testing
     }
 
     @Test func `the state at a time`() async throws {
-        try await run { ask in
+        try await run { (ask) async throws in
             // The next event is later.
             try await Task.sleep(for: .milliseconds(3))
             _ = try await ask("POST", "entities/counter/a2/increment")
@@ -76,7 +78,7 @@ import Testing
     }
 
     @Test func `erasing many needs a filter and the right count`() async throws {
-        try await run { ask in
+        try await run { (ask) async throws in
             for (query, status) in [
                 ("", 400), ("?count=4", 400), ("?prefix=a", 400), ("?prefix=&where=true&count=4", 400),
                 ("?prefix=a&count=2", 409), ("?prefix=a&count=4", 409), ("?where=revision=max(revision)&count=4", 400),

@@ -17,7 +17,9 @@ import Testing
 
     private func fill(_ counters: EntityCollection<Counter>, _ balances: [(String, Int64)]) async throws {
         try await withThrowingDiscardingTaskGroup { group in
-            for (id, balance) in balances { group.addTask { try await counters[id].send(Counter.Increment(by: balance)) } }
+            for (id, balance) in balances {
+                group.addTask { try await counters[id].send(Counter.Increment(by: balance)) }
+            }
         }
     }
 
@@ -42,7 +44,8 @@ import Testing
             #expect(try await counters.count(where: "state->>'balance' > 29") == 4)
             #expect(try await counters.minimum(of: "id", as: String.self) == "B")
             #expect(try await counters.maximum(of: "balance", as: Int.self, where: "state->>'balance' < 9") == 8)
-            let doubled = try await counters.list(select: "state->>'balance' * 2", as: Int.self, orderBy: "balance", limit: 2)
+            let doubled = try await counters.list(
+                select: "state->>'balance' * 2", as: Int.self, orderBy: "balance", limit: 2)
             #expect(doubled.map(\.state) == [2, 4])
             #expect(await code { try await counters.list(orderBy: "balance", limit: 1_025) } == .malformed)
             #expect(await code { try await counters.sum(of: "") } == .malformed)
@@ -56,7 +59,8 @@ import Testing
         }
     }
 
-    @Test func `a sum is exact if the owner dies between two pages, and fails if a shard does not answer`() async throws {
+    @Test func `a sum is exact if the owner dies between two pages, and fails if a shard does not answer`() async throws
+    {
         try await TestCluster.run(kinds: [Counter.self], shards: 3) { cluster in
             let real = try await cluster.entities(Counter.self)
             try await fill(real, (1...60).map { ("c\($0)", Int64($0)) })

@@ -12,7 +12,8 @@ import Testing
         EntityRow(
             entity: Array(id.utf8),
             stored: StoredState(
-                revision: 1, state: Array(#"{"n":\#(value)}"#.utf8), unapplied: isQuarantined ? Array("[1]".utf8) : nil))
+                revision: 1, state: Array(#"{"n":\#(value)}"#.utf8), unapplied: isQuarantined ? Array("[1]".utf8) : nil)
+        )
     }
 
     /// The page as the caller reads it.
@@ -40,7 +41,8 @@ import Testing
 
     @Test func `values sort as in SQLite, with null last and ties by the ids' bytes`() throws {
         let rows = [
-            row("null", "null"), row("text", #""1""#), row("odd", "9007199254740993"), row("real", "9007199254740992.0"),
+            row("null", "null"), row("text", #""1""#), row("odd", "9007199254740993"),
+            row("real", "9007199254740992.0"),
             row("ä", "2"), row("a", "2.0"), row("Z", "2"), row("half", "2.5"), row("minus", "-2.5"),
         ]
         let ascending = ["minus", "Z", "a", "ä", "half", "real", "odd", "text", "null"]

@@ -37,6 +37,28 @@ struct RetentionTests {
         return logs
     }
 
+    @Test func `a trimmed shard has exact sums, and says which earlier states it no longer knows`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await Node.start(configuration("one"))
+        try await node.waitUntilReady()
+        let counters = try await node.entities(Counter.self, shards: 1)
+        try await counters["idle"].send(Counter.Increment(by: 7))
+        let early = try #require(try await counters["idle"].events().first { _ in true }).recordedAt
+        var count: Int64 = 0
+        while try logs("one")["counter/0"]?.lowerBound ?? 1 < 50 {
+            try await counters["busy"].send(Counter.Increment(by: 1))
+            count += 1
+        }
+        try await counters["busy"].send(Counter.Increment(by: 1))
+        #expect(try await counters.sum(of: "balance") == count + 8)
+        for (id, balance) in [("idle", 7), ("busy", count + 1)] {
+            let failure = await #expect(throws: Failure.self) { try await counters[id].state(asOf: early) }
+            #expect(failure?.code == .historyTrimmed)
+            #expect(try await counters[id].state(asOf: early + .days(1)).state.balance == balance)
+        }
+        await node.stop()
+    }
+
     @Test func `a new replica takes in a checkpoint where the log is trimmed, and a retry there gets the first answer`()
         async throws
     {

@@ -17,9 +17,11 @@ extension KindQuestions {
                 "the sum overflows: \(total.sum) does not fit a signed 64-bit integer. Sum fewer entities at a time")
         }
         func isAsked(_ parameter: ListParameter) -> Bool { !query[parameter, default: ""].isEmpty }
-        return AggregateDocument(
-            count: total.count, sum: isAsked(.sum) ? sum : nil, min: isAsked(.min) ? total.min : nil,
-            max: isAsked(.max) ? total.max : nil)
+        var document = AggregateDocument(count: total.count)
+        if isAsked(.sum) { document.sum = sum }
+        if isAsked(.min) { document.min = total.min }
+        if isAsked(.max) { document.max = total.max }
+        return document
     }
 
     /// The first entities in the order of the query's `order-by`.
