@@ -7,7 +7,7 @@ struct CounterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "counter",
         abstract: "Change and read the built-in counters.",
-        subcommands: [CounterIncrement.self, CounterSet.self, CounterGet.self, CounterSum.self])
+        subcommands: [CounterIncrement.self, CounterSet.self, CounterGet.self, CounterSum.self, CounterLoading.self])
 }
 
 struct CounterIncrement: AsyncParsableCommand {

@@ -16,7 +16,7 @@ struct EntityGroup: AsyncParsableCommand {
         subcommands: [
             EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityAggregate.self,
             EntityTimers.self, EntityRebuild.self,
-            EntityErase.self,
+            EntityErase.self, EntityLoad.self,
         ])
 }
 

@@ -1,0 +1,126 @@
+import HoldfastNode
+import HoldfastPrimitives
+import HoldfastProtocol
+
+/// Sends the lines of one step of a load, many at a time.
+struct LineSender: Sendable {
+    let cluster: Cluster
+    let target: LoadTarget
+    /// The id of the load, from which lines without a key get theirs.
+    let load: String
+    /// Before every attempt to send these lines. A shard refuses a line if it has forgotten keys since then.
+    let position: FeedPosition
+    let timeout: Duration
+
+    struct Item: Sendable {
+        /// Among the file's commands, from 0.
+        var index: Int
+        var line: LoadLine
+    }
+
+    /// Lines that had taken effect before are in no member.
+    struct Outcome: Sendable {
+        var applied = 0
+        var refused: [(index: Int, line: LoadLine, reason: String)] = []
+        /// Their shard does not know whether they have taken effect.
+        var doubtful: [Item] = []
+        /// Why some lines have no answer.
+        var failure: Failure?
+    }
+
+    static let pause = Duration.milliseconds(200)
+    /// Several, so that the nodes have work while the last answers of one lane are on their way.
+    private static let lanes = 4
+    private static let requestsPerCall = 512
+
+    /// - Parameter stopsAtDoubt: whether an entity's later lines must wait for a line in doubt.
+    func send(_ items: [Item], stopsAtDoubt: Bool) async -> Outcome {
+        var lanes = [[Item]](repeating: [], count: Self.lanes)
+        for item in items { lanes[Int(Checksum.xxh64(item.line.id, seed: 1) % UInt64(Self.lanes))].append(item) }
+        return await withTaskGroup(of: Outcome.self) { group in
+            for lane in lanes { group.addTask { await send(lane: lane, stopsAtDoubt: stopsAtDoubt) } }
+            var total = Outcome()
+            for await outcome in group {
+                total.applied += outcome.applied
+                total.refused += outcome.refused
+                total.doubtful += outcome.doubtful
+                total.failure = total.failure ?? outcome.failure
+            }
+            return total
+        }
+    }
+
+    /// The line's own key, or one that follows from the load and the line's place in it.
+    func key(of item: Item) -> [UInt8] {
+        item.line.key.isEmpty ? Array("load-\(Substring(load.utf8.prefix(16)))-\(item.index + 1)".utf8) : item.line.key
+    }
+
+    private func send(lane: [Item], stopsAtDoubt: Bool) async -> Outcome {
+        var outcome = Outcome()
+        for round in target.needsOrder ? Self.rounds(of: lane) : [lane] {
+            for start in stride(from: 0, to: round.count, by: Self.requestsPerCall) {
+                await settle(Array(round[start...].prefix(Self.requestsPerCall)), &outcome)
+                if outcome.failure != nil { return outcome }
+            }
+            if stopsAtDoubt, !outcome.doubtful.isEmpty { break }
+        }
+        return outcome
+    }
+
+    /// Each entity's first line, then each one's second, and so on. After a failover, a line could overtake an earlier
+    /// one that was under way with it.
+    static func rounds(of items: [Item]) -> [[Item]] {
+        var rounds: [[Item]] = []
+        var counts: [[UInt8]: Int] = [:]
+        for item in items {
+            let round = counts[item.line.id, default: 0]
+            counts[item.line.id] = round + 1
+            if round == rounds.count { rounds.append([]) }
+            rounds[round].append(item)
+        }
+        return rounds
+    }
+
+    private func settle(_ items: [Item], _ outcome: inout Outcome) async {
+        let deadline = ContinuousClock.now + timeout
+        var open = items
+        while true {
+            let responses = await cluster.perform(together: open.map(request), timeout: deadline - .now)
+            var again: [Item] = []
+            var trouble: Failure?
+            for (item, response) in zip(open, responses) {
+                switch response {
+                case .committed, .answered: if !response.isReplayed { outcome.applied += 1 }
+                case .refused(let refusal): outcome.refused.append((item.index, item.line, refusal.message))
+                case .failed(let failed) where failed.failure.code == .sessionExpired: outcome.doubtful.append(item)
+                case .failed(let failed) where failed.outcome != .invalid:
+                    again.append(item)
+                    trouble = failed.failure
+                case .failed(let failed) where Self.faultsOfLines.contains(failed.failure.code):
+                    outcome.refused.append((item.index, item.line, failed.failure.message))
+                case .failed(let failed): outcome.failure = failed.failure
+                case .document: outcome.failure = .unexpectedAnswer
+                }
+            }
+            guard let trouble, outcome.failure == nil else { return }
+            // The client gives up at once if a majority is missing; a load waits for it to return.
+            guard deadline - .now > Self.pause * 2 else { return outcome.failure = trouble }
+            try? await Task.sleep(for: Self.pause)
+            open = again
+        }
+    }
+
+    /// Failures that concern one line, so that the load goes on.
+    private static let faultsOfLines: Set<Failure.Code> = [
+        .conflict, .erased, .fatal, .malformed, .tooLarge, .unknownMember, .unstorable,
+    ]
+
+    private func request(for item: Item) -> Request {
+        var command = EntityCommand(
+            kind: target.kind, entity: item.line.id, name: target.command, payload: item.line.payload,
+            request: .key(key(of: item)))
+        let shard = (try? EntityID(utf8: item.line.id))?.shard(of: position.cursors.count)
+        command.firstSentAfter = shard.flatMap { position.cursors[$0]?.index } ?? .zero
+        return .command(command)
+    }
+}

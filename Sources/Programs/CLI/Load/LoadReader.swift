@@ -1,0 +1,348 @@
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastNode
+import HoldfastPrimitives
+
+/// One command of a file.
+struct LoadLine: Hashable, Sendable {
+    /// Where it begins, as an editor counts.
+    var number: Int
+    var id: [UInt8] = []
+    /// Empty if it has none.
+    var key: [UInt8] = []
+    var payload: [UInt8] = []
+    /// Its cells or members, for the file of refused lines.
+    var source: [UInt8] = []
+}
+
+/// Reads CSV or JSON lines as commands.
+struct LoadReader {
+    private(set) var lines: TextLines
+    /// Nil for JSON lines.
+    private(set) var csv: CSV?
+    /// Of CSV, in the file's order.
+    private(set) var header: [LoadTarget.Column] = []
+    /// The titles of columns that no command uses.
+    private(set) var unused: [String] = []
+
+    private let target: LoadTarget
+    private let keepsSource: Bool
+    /// The first JSON line, which was read to recognize the format.
+    private var waiting: [UInt8]?
+    private var jsonColumns: [String: LoadTarget.Column] = [:]
+
+    /// A line, and what it means whatever its spelling.
+    struct Parsed {
+        var line: LoadLine
+        var meaning: [UInt8]
+        /// A hash of the unused values.
+        var unused: UInt64
+    }
+
+    private struct Cell {
+        var column: LoadTarget.Column
+        var bytes: [UInt8]
+        var isJSON = false
+        /// From 1; nil in JSON.
+        var position: Int?
+
+        var place: String { position.map { "column \($0) (\(column.title))" } ?? "member “\(column.title)”" }
+    }
+
+    /// How far down the header may be.
+    private static let titleLinesMax = 50
+    /// Bounds what is remembered about the names in JSON lines.
+    private static let namesMax = 1_000
+
+    /// Reads up to the first command.
+    init(_ lines: TextLines, target: LoadTarget, keepsSource: Bool) throws {
+        (self.lines, self.target, self.keepsSource) = (lines, target, keepsSource)
+        var titles: [(number: Int, line: [UInt8])] = []
+        while titles.count < Self.titleLinesMax, let line = try self.lines.next() {
+            guard let first = line.trimmed.first else { continue }
+            if first == UInt8(ascii: "{"), titles.isEmpty {
+                waiting = line
+                return
+            }
+            if try takeHeader(line) {
+                try refuseCommands(among: titles)
+                return
+            }
+            titles.append((self.lines.number, line))
+        }
+        if !titles.isEmpty { throw missingHeader(among: titles) }
+    }
+
+    /// Nil at the end.
+    /// - Throws: a `FileFlaw`, after which the next line can be read unless it is final.
+    mutating func next() throws -> Parsed? {
+        while let line = try waiting.take() ?? lines.next() {
+            let number = lines.number
+            if let csv {
+                let cells = try csv.cells(of: line, number: number) { try lines.next() }
+                if cells.allSatisfy(\.isEmpty) || isHeader(cells) { continue }
+                return try parse(row: cells, of: csv, number: number)
+            }
+            if !line.trimmed.isEmpty { return try parse(object: line, number: number) }
+        }
+        return nil
+    }
+
+    // MARK: The header
+
+    /// The columns that a line names, by the delimiter that finds the most.
+    private func columns(in line: [UInt8]) -> (csv: CSV, columns: [LoadTarget.Column], found: Int) {
+        var best = (csv: CSV.dialects[0], columns: [LoadTarget.Column](), found: -1)
+        for csv in CSV.dialects {
+            var cells = (try? csv.cells(of: line, number: 0) { nil }) ?? []
+            while cells.last?.isEmpty == true { cells.removeLast() }
+            let columns = cells.map { target.column(titled: String(decoding: $0, as: UTF8.self)) }
+            let found = Set(columns.filter(\.isRequired).map(\.name)).count
+            if (found, columns.count) > (best.found, best.columns.count) { best = (csv, columns, found) }
+        }
+        return best
+    }
+
+    private mutating func takeHeader(_ line: [UInt8]) throws(FileFlaw) -> Bool {
+        let (csv, columns, found) = columns(in: line)
+        guard found == target.columns.count(where: \.isRequired) else { return false }
+        (self.csv, header) = (csv, columns)
+        let cells = columns.enumerated().map { Cell(column: $1, bytes: [], position: $0 + 1) }
+        try refuseDoubles(in: cells, number: lines.number)
+        for cell in cells { try note(cell, number: lines.number) }
+        return true
+    }
+
+    /// A title is skipped, but a command must not be.
+    private func refuseCommands(among titles: [(number: Int, line: [UInt8])]) throws(FileFlaw) {
+        guard let csv else { return }
+        for (number, line) in titles {
+            guard let cells = try? csv.cells(of: line, number: number, more: { nil }),
+                cells.count(where: { !$0.isEmpty }) > 1, (try? parse(row: cells, of: csv, number: number)) != nil
+            else { continue }
+            throw FileFlaw(
+                line: number, reason: "it looks like data, but the header is in line \(lines.number); move or remove it"
+            )
+        }
+    }
+
+    private func missingHeader(among titles: [(number: Int, line: [UInt8])]) -> FileFlaw {
+        guard titles[0].line.trimmed.first != UInt8(ascii: "[") else {
+            return FileFlaw(
+                line: titles[0].number, reason: "this is one JSON array; `jq -c '.[]'` turns it into JSON lines")
+        }
+        var best = (number: 0, columns: [LoadTarget.Column](), found: -1)
+        for (number, line) in titles {
+            let (_, columns, found) = columns(in: line)
+            if (found, columns.count) > (best.found, best.columns.count) { best = (number, columns, found) }
+        }
+        let missing = target.columns.filter { wanted in
+            wanted.isRequired && !best.columns.contains { $0.isRequired && $0.name == wanted.name }
+        }
+        let present = best.columns.prefix(12).map { Array($0.title.utf8).shown }.joined(separator: ", ")
+        return FileFlaw(
+            line: best.number,
+            reason: "the header has no column \(missing.map { "“\($0.title)”" }.joined(separator: " or ")); it has "
+                + "\(present). Add a header, or name the columns with "
+                + missing.map { "--column \($0.name)=HEADER" }.joined(separator: " "))
+    }
+
+    /// Files that were joined repeat it.
+    private func isHeader(_ cells: [[UInt8]]) -> Bool {
+        cells.count >= header.count && zip(cells, header).allSatisfy { $0.elementsEqual($1.title.utf8) }
+    }
+
+    private func refuseDoubles(in cells: [Cell], number: Int) throws(FileFlaw) {
+        var names: Set<String> = []
+        for cell in cells where cell.column.role != .unused && cell.column.role != .note {
+            guard !names.insert(cell.column.name).inserted else { continue }
+            throw FileFlaw(line: number, place: cell.place, reason: "“\(cell.column.name)” is there twice; rename one")
+        }
+    }
+
+    private mutating func note(_ cell: Cell, number: Int) throws(FileFlaw) {
+        if let reason = target.objection(to: cell.column) {
+            throw FileFlaw(line: number, place: cell.place, reason: reason, isFinal: true)
+        }
+        let title = cell.column.title
+        if cell.column.role == .unused, !title.isEmpty, unused.count < Self.namesMax, !unused.contains(title) {
+            unused.append(title)
+        }
+    }
+
+    // MARK: Lines
+
+    private func parse(row: [[UInt8]], of csv: CSV, number: Int) throws(FileFlaw) -> Parsed {
+        if let extra = row.indices.first(where: { $0 >= header.count && !row[$0].isEmpty }) {
+            throw FileFlaw(
+                line: number, place: "column \(extra + 1)",
+                reason: "\(row[extra].shown) is beyond the header's \(counted(header.count, "column")); write numbers "
+                    + "without separators, and put text with “\(Unicode.Scalar(csv.delimiter))” in quotes")
+        }
+        let cells = header.indices.map {
+            Cell(column: header[$0], bytes: $0 < row.count ? row[$0] : [], position: $0 + 1)
+        }
+        var parsed = try parse(cells, number: number)
+        if keepsSource { parsed.line.source = csv.row(cells.filter { $0.column.role != .note }.map(\.bytes)) }
+        return parsed
+    }
+
+    private mutating func parse(object line: [UInt8], number: Int) throws(FileFlaw) -> Parsed {
+        let members: [String: JSONText]
+        do throws(JSONError) { members = try JSON.decode(from: line) } catch {
+            throw FileFlaw(
+                line: number, place: error.offset.map { "column \($0 + 1)" },
+                reason: "\(error.reason); each line must be one JSON object")
+        }
+        var cells: [Cell] = []
+        for (name, value) in members {
+            let known = jsonColumns[name]
+            let cell = Cell(column: known ?? target.column(titled: name), bytes: value.bytes, isJSON: true)
+            if known == nil {
+                try note(cell, number: number)
+                if jsonColumns.count < Self.namesMax { jsonColumns[name] = cell.column }
+            }
+            if cell.column.role != .note { cells.append(cell) }
+        }
+        cells.sort { $0.column.title < $1.column.title }
+        try refuseDoubles(in: cells, number: number)
+        for column in target.columns where column.isRequired && column.role != .key {
+            guard !cells.contains(where: { $0.column.isRequired && $0.column.name == column.name }) else { continue }
+            throw FileFlaw(
+                line: number,
+                reason: "it has no member “\(column.title)”; add it, or name another with --column \(column.name)=NAME")
+        }
+        var parsed = try parse(cells, number: number)
+        if keepsSource { parsed.line.source = Self.members(cells.map { ($0.column.title, $0.bytes) }) }
+        return parsed
+    }
+
+    private func parse(_ cells: [Cell], number: Int) throws(FileFlaw) -> Parsed {
+        var parsed = Parsed(line: LoadLine(number: number), meaning: [], unused: 0)
+        var members: [(name: String, json: [UInt8])] = []
+        for cell in cells {
+            do throws(MemberType.Unreadable) {
+                switch cell.column.role {
+                case .id: parsed.line.id = try Self.id(in: cell)
+                case .key: parsed.line.key = try Self.key(in: cell)
+                case .member(let type):
+                    if let json = try json(in: cell, type) { members.append((cell.column.name, json)) }
+                case .unused:
+                    let text = Self.text(in: cell)
+                    if !text.isEmpty { parsed.unused &+= Checksum.xxh64(text) }
+                case .note: break
+                }
+            } catch {
+                throw FileFlaw(line: number, place: cell.place, reason: error.reason)
+            }
+        }
+        members.sort { $0.name < $1.name }
+        parsed.line.payload = [UInt8(ascii: "{")] + Self.members(members) + [UInt8(ascii: "}")]
+        try check(parsed.line, cells)
+        parsed.meaning = Self.meaning(of: parsed.line, members)
+        return parsed
+    }
+
+    private func check(_ line: LoadLine, _ cells: [Cell]) throws(FileFlaw) {
+        guard line.payload.count <= Limits.payloadBytesMax else {
+            throw FileFlaw(
+                line: line.number, reason: "the command has more than \(grouped(Limits.payloadBytesMax)) bytes")
+        }
+        do { try target.check(line.payload) } catch {
+            let failure = error as? JSONError
+            guard let failure, let cell = cells.first(where: { $0.column.name == failure.path }) else {
+                throw FileFlaw(line: line.number, reason: "\(error)")
+            }
+            let reason = failure.code == .missing ? "it is empty, but needs a value" : failure.reason
+            throw FileFlaw(line: line.number, place: cell.place, reason: reason)
+        }
+    }
+
+    // MARK: Values
+
+    private static let null = Array("null".utf8)
+
+    /// A JSON string without its quotes; nothing for null.
+    private static func text(in cell: Cell) -> [UInt8] {
+        cell.isJSON ? (cell.bytes == null ? [] : unquoted(cell.bytes)) : cell.bytes
+    }
+
+    private static func unquoted(_ json: [UInt8]) -> [UInt8] {
+        guard json.first == .quote, let text = try? JSON.decode(String.self, from: json) else { return json }
+        return Array(text.utf8)
+    }
+
+    private static func requireUTF8(_ cell: Cell) throws(MemberType.Unreadable) {
+        guard isUTF8(cell.bytes) else {
+            throw .init(reason: "\(cell.bytes.shown) is not UTF-8; save the file as UTF-8")
+        }
+    }
+
+    /// An id or a key.
+    private static func name(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
+        try requireUTF8(cell)
+        guard
+            !cell.isJSON || cell.bytes.first == .quote || cell.bytes == null
+                || Int128(String(decoding: cell.bytes, as: UTF8.self)) != nil
+        else { throw .init(reason: "\(cell.bytes.shown) is neither a text nor a whole number") }
+        // Two unrelated quotes would otherwise turn the lines between them into one id.
+        guard cell.isJSON || cell.bytes.allSatisfy({ $0 >= 0x20 }) else {
+            throw .init(reason: "\(cell.bytes.shown) has a line break or control character; is a quote missing?")
+        }
+        return text(in: cell)
+    }
+
+    private static func id(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
+        let id = try name(in: cell)
+        do throws(Failure) { try EntityID.validate(id) } catch { throw .init(reason: error.message) }
+        return id
+    }
+
+    private static func key(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
+        let key = try name(in: cell)
+        guard !key.isEmpty else { return key }
+        do throws(Failure) { _ = try RequestID(key: String(decoding: key, as: UTF8.self)) } catch {
+            throw .init(reason: error.message)
+        }
+        return key
+    }
+
+    /// Nil if the command goes without the member.
+    private func json(in cell: Cell, _ type: MemberType) throws(MemberType.Unreadable) -> [UInt8]? {
+        try Self.requireUTF8(cell)
+        if cell.isJSON {
+            if cell.bytes == Self.null { return nil }
+            // Tools that convert CSV write numbers as strings.
+            guard cell.bytes.first == .quote, type != .text, type != .any else { return cell.bytes }
+        }
+        let text = Self.text(in: cell)
+        guard !text.isEmpty || (type == .text && cell.column.isRequired) else { return nil }
+        return try type.json(for: text, mayGroupByPoint: csv?.delimiter == UInt8(ascii: ";"))
+    }
+
+    /// The members of a JSON object, without its braces.
+    private static func members(_ members: [(name: String, json: [UInt8])]) -> [UInt8] {
+        var bytes: [UInt8] = []
+        for (name, json) in members {
+            if !bytes.isEmpty { bytes.append(UInt8(ascii: ",")) }
+            bytes += JSONValue.string(name).serialized()
+            bytes.append(UInt8(ascii: ":"))
+            bytes += json
+        }
+        return bytes
+    }
+
+    /// Loads are recognized by these bytes, so they must never change. `5`, `5.0` and `"5"` are equal, as a program
+    /// without the command's type guesses which it is.
+    private static func meaning(of line: LoadLine, _ members: [(name: String, json: [UInt8])]) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.writeShort(line.id)
+        writer.writeShort(line.key)
+        for (name, json) in members {
+            let text = unquoted(json)
+            writer.writeLong(Array(name.utf8))
+            writer.writeLong((try? JSON.canonical(text)) ?? text)
+        }
+        return writer.bytes
+    }
+}

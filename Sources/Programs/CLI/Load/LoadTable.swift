@@ -1,0 +1,105 @@
+import HoldfastDirectory
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+
+/// The cluster's records of loads into one kind.
+struct LoadTable: Sendable {
+    private let cluster: Cluster
+    private let records: EntityCollection<LoadRecord>
+    private let shards: KindQuestions
+    private let timeout: Duration
+
+    /// The first load registers the records' kind.
+    init(_ cluster: Cluster, kind: String, timeout: Duration) async throws {
+        (self.cluster, self.timeout) = (cluster, timeout)
+        records = EntityCollection(channel: cluster, timeout: timeout)
+        shards = try await cluster.questions(about: kind, timeout: timeout)
+        if try await cluster.clusterMap(timeout: timeout).kinds.contains(where: { $0.name == LoadRecord.kind }) {
+            return
+        }
+        // Nodes of release 0.3 have no code for the records, and cannot tell that they have forgotten a key.
+        guard try await cluster.status(timeout: timeout).format ?? 0 >= FormatVersion.fourth else {
+            throw CommandFailure.usage(
+                "loading needs all nodes upgraded and `holdfast cluster finalize` first; nothing was sent.")
+        }
+        _ = try await cluster.change(
+            .registerKind(name: LoadRecord.kind, shards: 1, replication: nil), timeout: timeout)
+        // The other nodes learn of it a moment later.
+        _ = try await cluster.questions(about: LoadRecord.kind, timeout: timeout)
+    }
+
+    func record(_ id: String) async throws -> LoadRecord { try await records[id].state().state }
+
+    /// The loads whose first line has this hash.
+    func loads(beginningWith head: String) async throws -> [(id: String, record: LoadRecord)] {
+        var found: [(String, LoadRecord)] = []
+        for try await item in records.all(where: "state->>'$.plan.content.head' = '\(head)'") {
+            if let record = item.state { found.append((item.id, record)) }
+        }
+        return found
+    }
+
+    /// - Returns: the plan of another loader, if that was first.
+    func begin(_ id: String, _ plan: LoadRecord.Plan) async throws -> LoadRecord {
+        try await send(LoadRecord.Begin(plan: plan, position: "\(try await end())"), to: id)
+    }
+
+    /// Call it once the lines up to `done` have their answers.
+    func advance(_ id: String, _ record: LoadRecord, done: Int, sent: Int, refused: Int) async throws -> LoadRecord {
+        let command = LoadRecord.Advance(
+            from: record.done, done: done, sent: sent, refused: record.refused + refused,
+            position: "\(try await end())")
+        return try await send(command, to: id)
+    }
+
+    /// Restarts the load if a restore or recovery has removed entries that the record counts on; otherwise nil.
+    func restartIfSetBack(_ id: String, _ record: LoadRecord) async throws -> LoadRecord? {
+        guard try await !shardsWithout(FeedPosition(record.afterDone)).isEmpty else { return nil }
+        var position = try FeedPosition(record.start)
+        let end = try await end()
+        // These were set back to before the load, so they have none of its lines.
+        for shard in try await shardsWithout(position) { position.cursors[shard] = end.cursors[shard] }
+        return try await send(LoadRecord.Restart(lost: record.afterDone, position: "\(position)"), to: id)
+    }
+
+    /// Unlike a feed, this ignores the cluster's id, as a restore to the end of a backup loses nothing.
+    private func shardsWithout(_ position: FeedPosition) async throws -> [Int] {
+        var found: [Int] = []
+        for (shard, cursor) in position.cursors.enumerated() {
+            guard let cursor else { continue }
+            let page = try await shards.events(
+                in: shard, EventSelection(start: .after(cursor), limit: 1), .linearizable)
+            if page.status == .otherLog { found.append(shard) }
+        }
+        return found
+    }
+
+    private func end() async throws -> FeedPosition {
+        try await patiently { () async throws(Failure) in
+            do throws(FeedError) { return try await shards.end() } catch { throw error.failure }
+        }
+    }
+
+    private func send<C: Command<LoadRecord>>(_ command: C, to id: String) async throws -> LoadRecord
+    where C.Reply == LoadRecord {
+        try await patiently { () async throws(Failure) in
+            do throws(CommandError<C.Refusal>) { return try await records[id].send(command).reply } catch {
+                // These commands can be repeated, so it does not matter whether this one had an effect.
+                throw error.notCommitted ?? error.unknownOutcome ?? .unexpectedAnswer
+            }
+        }
+    }
+
+    /// The client gives up at once if a majority is missing; a load waits for it to return.
+    private func patiently<Value>(_ body: () async throws(Failure) -> Value) async throws -> Value {
+        let deadline = ContinuousClock.now + timeout
+        while true {
+            do throws(Failure) { return try await body() } catch {
+                guard error.code == .noMajority, ContinuousClock.now < deadline else { throw error }
+            }
+            try await Task.sleep(for: LineSender.pause)
+        }
+    }
+}

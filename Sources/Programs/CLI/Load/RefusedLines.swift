@@ -1,0 +1,96 @@
+import Foundation
+import HoldfastJSON
+import HoldfastNode
+import HoldfastOperations
+import HoldfastProcesses
+
+/// The file of `--refused`: the lines in the format of their source, each after a mark and the reason.
+///
+/// It can be loaded itself, so no line may be in it twice, even after a crash.
+final class RefusedLines {
+    static let markTitle = "load_mark"
+    static let errorTitle = "load_error"
+
+    let path: String
+    /// The lines in the file.
+    private(set) var count = 0
+
+    private let file: Int32
+    private let csv: CSV?
+    /// A mark is this and the line's index in the load.
+    private let markPrefix: String
+    private var size: off_t = 0
+
+    /// Opens the file and keeps what an earlier run of this load wrote about its first `done` lines.
+    init(path: String, of source: CheckedFile, keeping done: Int) throws {
+        (self.path, csv, markPrefix) = (path, source.table?.csv, source.content.head + "-")
+        file = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o666)
+        guard file >= 0 else { throw failure() }
+        let header = source.table.map {
+            $0.csv.row(([Self.markTitle, Self.errorTitle] + $0.titles).map { Array($0.utf8) }) + [.lineFeed]
+        }
+        if isRegular {
+            guard flock(file, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
+                throw CommandFailure(.unavailable, "in-use", "another load writes to \(path); name another file.")
+            }
+            if done > 0 { try findEarlierLines(after: header ?? [], through: done) }
+            guard ftruncate(file, size) == 0 else { throw failure() }
+        }
+        if size == 0, let header { try write(header) }
+    }
+
+    deinit { if file >= 0 { close(file) } }
+
+    /// Durable on return.
+    func append(_ lines: [(index: Int, line: LoadLine, reason: String)]) throws(CommandFailure) {
+        guard !lines.isEmpty else { return }
+        var bytes: [UInt8] = []
+        for (index, line, reason) in lines {
+            let (mark, error) = (markPrefix + "\(index + 1)", "line \(line.number): \(reason)")
+            if let csv {
+                bytes += csv.row([Array(mark.utf8), Array(error.utf8)]) + [csv.delimiter] + line.source
+            } else {
+                bytes += #"{"\#(Self.markTitle)":"\#(mark)","\#(Self.errorTitle)":\#(JSONValue.string(error)),"#.utf8
+                bytes += line.source + [UInt8(ascii: "}")]
+            }
+            bytes.append(.lineFeed)
+        }
+        try write(bytes)
+        count += lines.count
+    }
+
+    private var isRegular: Bool {
+        var status = stat()
+        return fstat(file, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+    }
+
+    private func findEarlierLines(after header: [UInt8], through done: Int) throws {
+        let start = Array(((csv == nil ? #"{"\#(Self.markTitle)":""# : "") + markPrefix).utf8)
+        var found = [UInt8](repeating: 0, count: header.count + start.count)
+        guard pread(file, &found, found.count, 0) == found.count, found == header + start else { return }
+        var lines = TextLines(file: file, name: path)
+        while let line = try lines.next() {
+            // A last line without its end was being written at a crash.
+            guard lines.offset > size + off_t(line.count) else { return }
+            if line.starts(with: start) {
+                let digits = line.dropFirst(start.count).prefix { $0 &- UInt8(ascii: "0") < 10 }
+                guard let index = Int(String(decoding: digits, as: UTF8.self)), index <= done else { return }
+                count += 1
+            }
+            size = off_t(lines.offset)
+        }
+    }
+
+    private func write(_ bytes: [UInt8]) throws(CommandFailure) {
+        guard writeAll(bytes, to: file), !isRegular || fsync(file) == 0 else {
+            let failure = failure()
+            _ = ftruncate(file, size)
+            throw failure
+        }
+        size += off_t(bytes.count)
+    }
+
+    private func failure(_ code: Int32 = errno) -> CommandFailure {
+        CommandFailure(.journal, DurableFile.name(code), "\(path) cannot be written: \(errorText(code)).")
+    }
+}

@@ -1,0 +1,175 @@
+import Foundation
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProcesses
+
+/// What is wrong at one place of a file.
+struct FileFlaw: Error, Hashable, CustomStringConvertible {
+    var line: Int
+    /// `column 2 (by)`
+    var place: String?
+    var reason: String
+    /// Whether the rest of the file cannot be read.
+    var isFinal = false
+
+    var description: String { "line \(line)\(place.map { ", " + $0 } ?? ""): \(reason)" }
+}
+
+/// The lines of a text in UTF-8 or UTF-16, as UTF-8. A line ends with LF, CRLF or CR.
+///
+/// Bytes that are not valid in the encoding come out as invalid UTF-8, so that the caller can name their column.
+struct TextLines {
+    /// The number of the last line; the first is 1.
+    private(set) var number = 0
+    private(set) var bytesRead: Int64 = 0
+    /// The bytes of UTF-8 up to the end of the last line.
+    private(set) var offset: Int64 = 0
+
+    private let source: () throws -> [UInt8]
+    private var encoding: Encoding?
+    /// Read, but not decoded yet.
+    private var raw: [UInt8] = []
+    private var text: [UInt8] = []
+    private var start = 0
+    private var isAtEnd = false
+
+    private enum Encoding { case utf8, utf16Little, utf16Big }
+
+    static let lineBytesMax = Limits.payloadBytesMax
+    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+
+    /// - Parameter source: gives the next bytes, and none at the end.
+    init(source: @escaping () throws -> [UInt8]) { self.source = source }
+
+    init(file: Int32, name: String) {
+        self.init {
+            var bytes = [UInt8](repeating: 0, count: 64 << 10)
+            while true {
+                let count = read(file, &bytes, bytes.count)
+                if count >= 0 { return Array(bytes[..<count]) }
+                guard errno == EINTR else { throw CommandFailure.noSuchThing("\(name) cannot be read: \(errorText())") }
+            }
+        }
+    }
+
+    /// Nil at the end.
+    mutating func next() throws -> [UInt8]? {
+        var length = 0
+        while true {
+            let end = lineEnd(from: start + length)
+            length = end - start
+            guard length <= Self.lineBytesMax else {
+                throw FileFlaw(
+                    line: number + 1, reason: "it is longer than \(grouped(Self.lineBytesMax)) bytes", isFinal: true)
+            }
+            // The byte after a CR decides whether it is a CRLF.
+            if end + 1 < text.count || isAtEnd { return start < text.count ? take(through: end) : nil }
+            try fill()
+        }
+    }
+
+    private func lineEnd(from position: Int) -> Int {
+        text.withUnsafeBufferPointer { text in
+            var end = position
+            while end < text.count, text[end] != .lineFeed, text[end] != .carriageReturn { end += 1 }
+            return end
+        }
+    }
+
+    private mutating func take(through end: Int) -> [UInt8] {
+        var line = Array(text[start..<end])
+        let isPair = end + 1 < text.count && text[end] == .carriageReturn && text[end + 1] == .lineFeed
+        let next = min(end + (isPair ? 2 : 1), text.count)
+        offset += Int64(next - start)
+        start = next
+        number += 1
+        // Files that were joined have one in the middle.
+        while line.starts(with: Self.byteOrderMark) { line.removeFirst(Self.byteOrderMark.count) }
+        return line
+    }
+
+    private mutating func fill() throws {
+        text.removeFirst(start)
+        start = 0
+        let bytes = try source()
+        bytesRead += Int64(bytes.count)
+        isAtEnd = bytes.isEmpty
+        raw += bytes
+        if encoding == nil, raw.count >= 4 || isAtEnd { encoding = try Self.encoding(of: raw) }
+        switch encoding {
+        case nil: break
+        case .utf8: text += exchange(&raw, with: [])
+        case .utf16Little, .utf16Big: decodeUTF16()
+        }
+    }
+
+    private static func encoding(of bytes: [UInt8]) throws(FileFlaw) -> Encoding {
+        let others: [([UInt8], String)] = [
+            ([0x50, 0x4B, 3, 4], "a spreadsheet or a zip archive; save it as CSV"),
+            ([0xD0, 0xCF, 0x11, 0xE0], "a spreadsheet; save it as CSV"),
+            ([0x1F, 0x8B], "compressed; pipe it through `gunzip` and give - as the file"),
+            ([0xFF, 0xFE, 0, 0], "in UTF-32; save it as UTF-8"), ([0, 0, 0xFE, 0xFF], "in UTF-32; save it as UTF-8"),
+        ]
+        if let (_, form) = others.first(where: { bytes.starts(with: $0.0) }) {
+            throw FileFlaw(line: 1, reason: "the file is \(form)", isFinal: true)
+        }
+        guard bytes.count >= 2 else { return .utf8 }
+        // Without a byte order mark, the zero byte of an ASCII character shows UTF-16.
+        return switch (bytes[0], bytes[1]) {
+        case (0xFF, 0xFE), (_, 0): .utf16Little
+        case (0xFE, 0xFF), (0, _): .utf16Big
+        default: .utf8
+        }
+    }
+
+    private mutating func decodeUTF16() {
+        let (raw, high) = (raw, encoding == .utf16Big ? 0 : 1)
+        func unit(at position: Int) -> UInt32 { UInt32(raw[position + high]) << 8 | UInt32(raw[position + 1 - high]) }
+        var position = 0
+        while position + 2 <= raw.count {
+            var value = unit(at: position)
+            if (0xD800..<0xDC00).contains(value) {
+                guard position + 4 <= raw.count else { break }
+                let second = unit(at: position + 2)
+                if (0xDC00..<0xE000).contains(second) {
+                    value = 0x10000 + (value - 0xD800) << 10 + (second - 0xDC00)
+                    position += 2
+                }
+            }
+            position += 2
+            if let scalar = Unicode.Scalar(value) { UTF8.encode(scalar) { text.append($0) } } else { text.append(0xFF) }
+        }
+        self.raw.removeFirst(position)
+        if isAtEnd, position < raw.count { text.append(0xFF) }
+    }
+}
+
+extension UInt8 {
+    static let lineFeed = UInt8(ascii: "\n")
+    static let carriageReturn = UInt8(ascii: "\r")
+    static let quote = UInt8(ascii: "\"")
+}
+
+extension [UInt8] {
+    /// Without spaces, tabs and no-break spaces at either end.
+    var trimmed: [UInt8] {
+        var rest = self[...]
+        while let first = rest.first {
+            guard first == 0x20 || first == 0x09 || rest.starts(with: Self.noBreakSpace) else { break }
+            rest.removeFirst(first < 0x80 ? 1 : 2)
+        }
+        while let last = rest.last {
+            guard last == 0x20 || last == 0x09 || (last == 0xA0 && rest.dropLast().last == 0xC2) else { break }
+            rest.removeLast(last < 0x80 ? 1 : 2)
+        }
+        return rest.count == count ? self : Array(rest)
+    }
+
+    private static let noBreakSpace: [UInt8] = [0xC2, 0xA0]
+
+    /// For a message: in quotation marks, and shortened.
+    var shown: String {
+        let text = String(decoding: prefix(256), as: UTF8.self)
+        return "“\(Printable.text(String(text.prefix(60))))\(text.count > 60 ? "…" : "")”"
+    }
+}

@@ -1,0 +1,245 @@
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import Testing
+
+@testable import HoldfastCLI
+
+/// An entity whose commands have members of many types, and whose state shows their order.
+struct Notebook: Entity {
+    static let kind = "notebook"
+    static let commands: Commands<Self> = ["write": Write.self, "put": Put.self]
+
+    var texts: [String] = []
+
+    enum Event: Codable, Sendable { case written(text: String) }
+
+    mutating func apply(_ event: Event) { if case .written(let text) = event { texts.append(text) } }
+
+    struct Blank: Error, Codable {}
+
+    struct Write: Command {
+        var text: String
+        var price: Double?
+        var isDone: Bool?
+        var tags: [String]?
+
+        func decide(_ notebook: Notebook) throws(Blank) -> Decision<Event, Done> {
+            guard !text.isEmpty else { throw Blank() }
+            return Decision(.written(text: text))
+        }
+    }
+
+    struct Put: Command {
+        var key: String
+
+        func decide(_ notebook: Notebook) -> Decision<Event, Done> { Decision(.written(text: key)) }
+    }
+}
+
+extension CheckedFile {
+    /// - Parameter piece: how many bytes each read gives.
+    init(
+        bytes: [UInt8], _ command: String = "counter increment", columns: [String] = [], label: String = "",
+        piece: Int = 1 << 16, kinds: [any Entity.Type] = [Counter.self, Notebook.self],
+        keep: (LoadLine, UInt64) throws -> Void = { _, _ in }
+    ) throws {
+        var rest = bytes[...]
+        let lines = TextLines {
+            defer { rest = rest.dropFirst(piece) }
+            return Array(rest.prefix(piece))
+        }
+        let names = command.split(separator: " ").map(String.init)
+        let target = try LoadTarget(kind: names[0], command: names[1], titles: columns, kinds: kinds)
+        try self.init(lines, name: "file", target: target, label: label, keepsSource: true, keep: keep)
+    }
+}
+
+@Suite struct LoadReaderTests {
+    /// Each line as `id key payload`.
+    private func read(
+        _ text: String, _ command: String = "counter increment", columns: [String] = [],
+        kinds: [any Entity.Type] = [Counter.self, Notebook.self]
+    ) throws -> [String] {
+        var found: [String] = []
+        _ = try CheckedFile(bytes: Array(text.utf8), command, columns: columns, kinds: kinds) { line, _ in
+            found.append(
+                [line.id, line.key, line.payload].map { String(decoding: $0, as: UTF8.self) }.joined(separator: " "))
+        }
+        return found
+    }
+
+    private func message(_ body: () throws -> Any) -> String {
+        do { return "accepted: \(try body())" } catch { return (error as? OperationFailure)?.message ?? "\(error)" }
+    }
+
+    private static let clean = "id,by\nalice,10\nZoë 😀,-1500\n"
+
+    @Test(arguments: [
+        "\u{FEFF}id,by\r\nalice,10\r\nZoë 😀,-1500", "id,by\ralice,10\rZoë 😀,-1500\r",
+        "sep=;\nUsage; May\n\nID;By;\n\"alice\";\"10\";\n;;\n Zoë 😀 ; -1500.0\n\n",
+        "by\tid\n+010\talice\n-1.500e3\tZoë 😀\n", ",id,by,day\n0,alice,1e+01,Monday\n1,Zoë 😀,-1500\n",
+        "id|by\nalice|10\n\u{FEFF}id|by\nZoë 😀|-1500\n",
+        #"{"id":"alice","by":10.0}"# + "\n\n" + #"{"BY":"-1500","id":"Zo\u00eb 😀","key":null,"day":[1]}"#,
+    ])
+    func `a file means the same however it is saved`(text: String) throws {
+        let (found, clean) = (try CheckedFile(bytes: Array(text.utf8)), try CheckedFile(bytes: Array(Self.clean.utf8)))
+        #expect(found.id == clean.id && found.content.order == clean.content.order)
+    }
+
+    @Test func `the hashes of a load never change, as clusters keep them`() throws {
+        let file = try CheckedFile(bytes: Array("id,by,day\nalice,10,1\nbob,5,1\nalice,-2,2\n".utf8))
+        #expect(file.id == "83b06c8dc86fa1e041107fecca5ab0ad")
+        #expect(
+            [file.content.head, file.content.order, file.content.unused] == [
+                "429f4b8fc9ab350d", "2341379480d82a83", "cf89da4e828b2333",
+            ])
+    }
+
+    @Test func `other lines, keys, commands and labels are other loads`() throws {
+        let texts = ["id,by\na,1", "id,by\na,10", "id,by\nb,1", "id,by\na,1\na,1", "id,by,key\na,1,k"]
+        var ids = try texts.map { try CheckedFile(bytes: Array($0.utf8)).id }
+        ids.append(try CheckedFile(bytes: Array(texts[0].utf8), "counter add").id)
+        ids.append(try CheckedFile(bytes: Array(texts[0].utf8), label: "june").id)
+        #expect(Set(ids).count == ids.count)
+    }
+
+    @Test(arguments: [
+        ("id,by\na,1\nb,1.000", "line 3, column 2 (by): “1.000” is ambiguous"),
+        ("id;by\n\na;1,5", "line 3, column 2 (by): “1,5” is ambiguous"),
+        ("id,by\na,1,5", "line 2, column 3: “5” is beyond the header's 2 columns"),
+        ("id,by\na,1.5", "“1.5” is not a whole number"), ("id,by\na,1.23457E+11", "may have been rounded"),
+        ("id,by\na,9223372036854775808", "column 2 (by): 9223372036854775808 does not fit"),
+        ("id,by\na", "column 2 (by): it is empty"), ("id,by\n,1", "column 1 (id): the entity id is empty"),
+        ("id,by\n\"a,1\nb,2", "line 2, column 1: a quote opens here and is not closed"),
+        ("id,by\n\"a,1\nb\",2", "has a line break"), ("id,by\n\"a\"b,1", "text follows the closing quote"),
+        ("id,by,By\na,1,2", "line 1, column 3 (By): “by” is there twice"),
+        ("id,amount\na,1", "no column “by”; it has “id”, “amount”"), ("a,1\nb,2", "no column “id” or “by”"),
+        ("a,1\nid,by\nb,2", "line 1: it looks like data"), ("id,by\na,1\nb,2\nTotal,3", "line 4: “Total” looks like"),
+        ("id,by,max\na,1,5", "column 3 (max): increment would ignore it"),
+        (#"{"id":"a","by":1,"expires_in":5}"#, "increment would ignore it"),
+        (#"{"id":"a","by":1.5}"#, "line 1, member “by”"), (#"{"id":[1],"by":1}"#, "neither a text nor a whole number"),
+        (#"{"by":1}"#, "no member “id”"), (#"{"id":"a","by":1},"#, "line 1, column 18"),
+        (#"[{"id":"a","by":1}]"#, "one JSON array"), ("PK\u{3}\u{4}", "save it as CSV"),
+        ("id,by\n" + String(repeating: "a,x\n", count: 12), "and 2 more"),
+    ])
+    func `what could be misread is refused with its place`(text: String, expected: String) {
+        let found = message { try read(text) }
+        #expect(found.contains(expected) && found.contains("nothing was sent"), "\(found)")
+    }
+
+    @Test func `another encoding is refused only where it matters`() throws {
+        let latin = message { try CheckedFile(bytes: Array("id,by\nZo".utf8) + [0xEB] + ",1".utf8) }
+        #expect(latin.contains("line 2, column 1 (id)") && latin.contains("save the file as UTF-8"))
+        #expect(try CheckedFile(bytes: Array("id,by,name\na,1,Zo".utf8) + [0xEB]).unusedColumns == ["name"])
+    }
+
+    @Test func `a line without an end is not read to the end of the file`() {
+        var lines = TextLines { [UInt8](repeating: 0x61, count: 1 << 18) }
+        #expect(throws: FileFlaw.self) { try lines.next() }
+    }
+
+    @Test func `cells are read as the command's members ask`() throws {
+        let text = "id,text,price,Is done,tags\na,007,1.250,YES,\"[\"\"x\"\"]\"\nb,\"two\r\nlines\",,,\nc,,,,"
+        #expect(
+            try read(text, "notebook write") == [
+                #"a  {"isDone":true,"price":1.250,"tags":["x"],"text":"007"}"#, #"b  {"text":"two\nlines"}"#,
+                #"c  {"text":""}"#,
+            ])
+        #expect(message { try read("id;text;price\na;x;1.250", "notebook write") }.contains("ambiguous"))
+        #expect(try read("id,key,request-id\na,b,c", "notebook put") == [#"a c {"key":"b"}"#])
+    }
+
+    @Test func `options name other columns, which must exist`() throws {
+        let columns = ["id=Customer", "by=units", "key=request"]
+        #expect(try read("id,customer,units,request\n1,a,2,k", columns: columns) == [#"a k {"by":2}"#])
+        #expect(message { try read("customer,units\na,2", columns: columns) }.contains("no column “request”"))
+        #expect(message { try read("", columns: ["bye=x"]) }.contains("only has: id, by, key"))
+        #expect(message { try read("", columns: ["by=id"]) }.contains("would both be read"))
+        #expect(message { try read("", "counter inc") }.contains("it has: increment"))
+    }
+
+    @Test func `a program without the kind guesses the types, and knows the load all the same`() throws {
+        let text = "id,text,price\na,12,1.5\nb,x,"
+        #expect(try read(text, "notebook write", kinds: []) == [#"a  {"price":1.5,"text":12}"#, #"b  {"text":"x"}"#])
+        let bytes = Array(text.utf8)
+        #expect(
+            try CheckedFile(bytes: bytes, "notebook write", kinds: []).id
+                == CheckedFile(bytes: bytes, "notebook write").id)
+    }
+
+    /// A table in a random form.
+    private func saved(_ rows: [[String]], _ random: inout RandomGenerator) -> [UInt8] {
+        let delimiter = [",", ";", "\t", "|"].randomElement(using: &random)!
+        let end = ["\n", "\r\n", "\r"].randomElement(using: &random)!
+        let order = rows[0].indices.shuffled(using: &random)
+        var text = Bool.random(using: &random) ? "\u{FEFF}" : ""
+        if Bool.random(using: &random) { text += "Notes of May" + end }
+        for row in rows {
+            let cells = order.map { column in
+                let isPlain = row[column].allSatisfy { $0.isLetter || $0.isNumber } && Bool.random(using: &random)
+                return isPlain
+                    ? row[column] : "\"\(row[column].replacing("\"", with: "\"\"").replacing("\n", with: end))\""
+            }
+            text +=
+                cells.joined(separator: delimiter) + String(repeating: end, count: .random(in: 1...2, using: &random))
+        }
+        return switch Int.random(in: 0..<3, using: &random) {
+        case 0: Array(text.utf8)
+        case 1: text.utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
+        default: text.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
+        }
+    }
+
+    private func randomRows(_ random: inout RandomGenerator) -> [[String]] {
+        func text(of letters: String) -> String {
+            "x" + (0..<Int.random(in: 0..<6, using: &random)).map { _ in letters.randomElement(using: &random)! } + "y"
+        }
+        return (0..<Int.random(in: 1..<6, using: &random)).map { _ in
+            [text(of: "aé😀,;|\" "), text(of: "a1,\""), text(of: "aé😀,;|\"\t\n {")]
+        }
+    }
+
+    @Test func `random tables come back, in any form and in pieces of any size`() throws {
+        for seed in 0..<300 as Range<UInt64> {
+            var random = RandomGenerator(seed: seed)
+            let rows = randomRows(&random)
+            let bytes = saved([["id", "key", "text"]] + rows, &random)
+            var found: [[String]] = []
+            _ = try CheckedFile(bytes: bytes, "notebook write", piece: .random(in: 1...9, using: &random)) { line, _ in
+                let text = try JSONValue.parse(line.payload)["text"]?.string ?? ""
+                found.append([
+                    String(decoding: line.id, as: UTF8.self), String(decoding: line.key, as: UTF8.self), text,
+                ])
+            }
+            #expect(found == rows, "seed \(seed)")
+        }
+    }
+
+    @Test func `a damaged file is refused, or has only valid commands`() throws {
+        var accepted = 0
+        for seed in 0..<2_000 as Range<UInt64> {
+            var random = RandomGenerator(seed: seed)
+            var bytes =
+                seed.isMultiple(of: 4)
+                ? Array(#"{"id":"a","text":"b","price":1.5e1,"isDone":"no"}"#.utf8)
+                : saved([["id", "key", "text", "price"]] + randomRows(&random).map { $0 + ["-1.5e1"] }, &random)
+            for _ in 0..<2 {
+                bytes[.random(in: bytes.indices, using: &random)] =
+                    (Array("\",;\r\n.-e0{".utf8) + [0, 0xC2, 0xA0, 0xD8, 0xDC, 0xFF]).randomElement(using: &random)!
+            }
+            if seed.isMultiple(of: 3) { bytes.removeLast(.random(in: bytes.indices, using: &random)) }
+            do {
+                _ = try CheckedFile(bytes: bytes, "notebook write", piece: 7) { line, _ in
+                    #expect(isUTF8(line.id) && (try? JSON.decode(Notebook.Write.self, from: line.payload)) != nil)
+                }
+                accepted += 1
+            } catch let failure as OperationFailure {
+                #expect(failure.code == "malformed", "seed \(seed)")
+            }
+        }
+        #expect((50..<1_950).contains(accepted))
+    }
+}

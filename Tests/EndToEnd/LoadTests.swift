@@ -1,0 +1,81 @@
+import Foundation
+import Holdfast
+import HoldfastOperations
+import HoldfastProcesses
+import Testing
+
+extension EndToEnd {
+    @Suite struct Loading {
+        private static let lines = 30_000
+
+        /// Adds 1 to each of 100 counters in turn.
+        private func usage(in stage: Stage) throws -> String {
+            let path = stage.folder + "/usage.csv"
+            let text = "id,by\n" + (0..<Self.lines).map { "c\($0 % 100),1\n" }.joined()
+            try text.write(toFile: path, atomically: true, encoding: .utf8)
+            return path
+        }
+
+        private func balances(at node: ChildNode) async throws -> [Int64] {
+            try await Cluster.connect(to: [node.address]).closing { cluster in
+                var found: [Int64] = []
+                for try await item in try await cluster.entities(Counter.self).all() {
+                    found.append(item.state?.balance ?? 0)
+                }
+                return found
+            }
+        }
+
+        /// Returns once the loader has applied more lines.
+        private func startLoading(_ path: String, in stage: Stage, at node: ChildNode) async throws -> ChildProcess {
+            let before = try await balances(at: node).reduce(0, +)
+            let loader = try ChildProcess.start(
+                ChildProcess.Launch(
+                    executable: Stage.executable, arguments: ["counter", "load", path, "--connect", node.address],
+                    errorFile: stage.folder + "/loader.err"))
+            while try await balances(at: node).reduce(0, +) == before {
+                try #require(await loader.waitForExit(timeout: .milliseconds(5)) == nil)
+            }
+            return loader
+        }
+
+        @Test func `each line counts once, although the loader and a node are killed`() async throws {
+            try await Stage.run { stage in
+                let nodes = try await stage.startThree()
+                let path = try usage(in: stage)
+                let killed = try await startLoading(path, in: stage, at: nodes[0])
+                killed.signal(SIGKILL)
+                _ = await killed.waitForExit(timeout: .seconds(60))
+
+                let loader = try await startLoading(path, in: stage, at: nodes[1])
+                nodes[1].kill()
+                #expect(await loader.waitForExit(timeout: .seconds(120)) == .code(0))
+                #expect(try await balances(at: nodes[0]) == Array(repeating: Int64(Self.lines / 100), count: 100))
+                let again = try await stage.run(["counter", "load", path], at: nodes[2])
+                #expect(again.line == "0 applied, 30,000 repeated, 0 refused", "\(again)")
+            }
+        }
+
+        @Test func `a load that Ctrl-C has stopped is completed in a restored cluster`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne()
+                let path = try usage(in: stage)
+                let loader = try await startLoading(path, in: stage, at: node)
+                loader.signal(SIGINT)
+                let exit = await loader.waitForExit(timeout: .seconds(60))
+                let done = Int(try await balances(at: node).reduce(0, +))
+                #expect(done.isMultiple(of: 10_000) && exit == .code(done < Self.lines ? 130 : 0))
+
+                let backup = stage.folder + "/backup"
+                #expect(try await stage.run(["cluster", "backup", "--to", backup], at: node).exit == .code(0))
+                node.kill()
+                let restore = ["journal", "restore", "--from", backup, "--data", stage.folder + "/new"]
+                #expect(try await stage.run(restore).exit == .code(0))
+                let new = try await stage.start(stage.launch("new"))
+                let rest = try await stage.run(["counter", "load", path, "--json"], at: new)
+                #expect(rest.line.contains(#""applied":\#(Self.lines - done),"repeated":\#(done)"#), "\(rest)")
+                #expect(try await balances(at: new) == Array(repeating: Int64(Self.lines / 100), count: 100))
+            }
+        }
+    }
+}
