@@ -28,6 +28,13 @@ import Testing
             ])
     }
 
+    @Test func `a silent node shows in the summary before it counts as a problem`() throws {
+        var report = try report("[]")
+        report.problems = []
+        #expect(report.summary.contains("settled      no: node 2 does not answer"))
+        #expect(report.summary.contains("problems     none yet, but a node is silent"))
+    }
+
     @Test func `a moving shard shows the replicas that are added and removed`() throws {
         let report = try report(
             """

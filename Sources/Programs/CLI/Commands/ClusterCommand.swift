@@ -335,8 +335,13 @@ extension ClusterOverview {
             "shards       \(coordinator == 0 ? "unknown" : owners)",
             "coordinator  \(coordinator == 0 ? "none answers" : "node \(coordinator)")",
             "settled      \(unsettledReason.map { "no: \($0)" } ?? "yes")",
-            "problems     \(problems.isEmpty ? "none" : "\(problems.count), see below")",
+            "problems     \(problems.isEmpty ? noProblems : "\(problems.count), see below")",
         ] + copyLines + zoneLines + (timers ?? [])
+    }
+
+    /// A silent node becomes a problem only after some seconds, as it may be restarting.
+    private var noProblems: String {
+        members.contains { !$0.reachable && $0.status != "removed" } ? "none yet, but a node is silent" : "none"
     }
 
     /// Too few replicas are no problem of their own, as one node is a valid cluster.
