@@ -5,6 +5,7 @@ import json
 import os
 import re
 import time
+import uuid
 from statistics import median
 
 from processes import output_of, timed, wait_until
@@ -84,6 +85,7 @@ done = function(summary, latency)
         summary.duration / 1e6, latency:percentile(50) / 1e3, latency:percentile(99) / 1e3)
 end
 """ % KEYS
+BATCH_ITEM = '{"kind":"counter","id":"e%d","command":"increment","payload":{"by":1},"key":"%s-%d"}'
 
 
 def http(run):
@@ -146,6 +148,45 @@ def http(run):
         run.figure("overload over HTTP: timed answers in a round", probed_answers)
         stored = sum(json.loads(cluster.get(f"/v1/entities/counter/e{key}"))["state"]["balance"] for key in range(KEYS))
         if stored < (answered := sum(sum(run.values(name, "operations")) for name in (few, many, overload))):
+            raise RuntimeError(f"the nodes acknowledged {answered:,} increments, but the counters sum to {stored:,}")
+
+
+def batches(run):
+    """Increments with keys in HTTP batches at one of three nodes, beside the native client."""
+    def call(size, end):
+        """One connection's requests: their times in milliseconds, and how many increments were accepted."""
+        times, accepted, prefix = [], 0, uuid.uuid4().hex
+        with cluster.connection() as connection:
+            while (began := time.monotonic()) < end:
+                numbers = range(len(times) * size, (len(times) + 1) * size)
+                items = ",".join(BATCH_ITEM % (number * 7919 % KEYS, prefix, number) for number in numbers)
+                connection.request("POST", "/v1/batch", '{"requests":[%s]}' % items, {"Content-Type": "application/json"})
+                # Counted, not parsed: the caller shares the processors with the nodes.
+                accepted += connection.getresponse().read().count(b'{"status":200,')
+                times.append(1e3 * (time.monotonic() - began))
+        return times, accepted
+
+    def load(connections, size):
+        start = time.monotonic()
+        with concurrent.futures.ThreadPoolExecutor(connections) as pool:
+            results = list(pool.map(call, [size] * connections, [start + run.seconds] * connections))
+        times, accepted = sum((times for times, _ in results), []), sum(count for _, count in results)
+        if not accepted:
+            raise RuntimeError("the node accepted no request of a batch")
+        return Sample(accepted, accepted / (time.monotonic() - start), *percentiles(times), size * len(times) - accepted)
+
+    shapes = {"1 connection, batches of 1": (1, 1), "1 connection, batches of 100": (1, 100),
+              "1 connection, batches of 1,000": (1, 1_000), "4 connections, batches of 1,000": (4, 1_000)}
+    native = "native without keys, 256 callers"
+    with Holdfast(run, 3, has_http=True) as cluster:
+        cluster.load(64, 1)
+        for _ in run.rounds:
+            cluster.measure(native, 256)
+            for name, shape in shapes.items():
+                run.measure(name, cluster, lambda: load(*shape))
+        run.ratio("keyed HTTP batches against the native client", "4 connections, batches of 1,000", native)
+        stored = sum(json.loads(cluster.get(f"/v1/entities/counter/e{key}"))["state"]["balance"] for key in range(KEYS))
+        if stored < (answered := sum(sum(run.values(name, "operations")) for name in shapes)):
             raise RuntimeError(f"the nodes acknowledged {answered:,} increments, but the counters sum to {stored:,}")
 
 
