@@ -164,6 +164,8 @@ extension EndToEnd {
                     bad.exit == .code(64) && bad.errors.contains("line 1") && bad.errors.contains("did you mean get"),
                     "\(bad)")
                 #expect(bad.output == "5\n", "\(bad)")
+                let repeated = try await shell("increment bob 2 line-1\nincrement bob 2 line-1\nincrement bob 2 line-2")
+                #expect(repeated.output == "2\n2\n4\n", "\(repeated)")
             }
         }
     }

@@ -28,7 +28,10 @@ extension EndToEnd {
             "counter increment alice --by ten", "counter get alice", "counter get alice --json", "counter gte alice",
             "entity get counter alice", "events list counter alice", "entity list counter",
             "entity send counter alice double {}", "entity get account alice", "cluster members", "cluster remove 7",
-            "kinds",
+            "kinds", "counter increment bob --by 3 --max 3 --expires-in 3600", "counter increment bob --max 3",
+            "counter increment bob --by -4 --min 0", "counter increment bob --min 2 --max 1",
+            "counter increment bob --expires-in 0", "counter set bob -50", "counter set bob 1 2",
+            "entity timers counter bob", "counter get alice bob carol", "counter get alice bob --json",
         ]
 
         private static func say(_ words: String, _ stage: Stage, _ node: ChildNode) async throws -> String {

@@ -14,7 +14,8 @@ import Testing
     private func request(_ command: some Command<Counter>) throws -> Request {
         let message = try command.encodedMessage()
         return .command(
-            EntityCommand(kind: Counter.kind, entity: Self.id, name: message.name, payload: message.payload, request: nil))
+            EntityCommand(
+                kind: Counter.kind, entity: Self.id, name: message.name, payload: message.payload, request: nil))
     }
 
     private func text(_ response: Response?) -> String {

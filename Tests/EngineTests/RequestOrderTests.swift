@@ -24,7 +24,10 @@ import Testing
         try node.pass(.seconds(1)) { replica.checkpoints.written == replica.applied }
         let query = EntityQuery(
             kind: Counter.kind, entity: Array("d".utf8), name: "balance", payload: [], consistency: .linearizable)
-        let requests = [increment("d", key: nil), increment("d", key: "k1"), .query(query), increment("d", key: nil), increment("d", key: "k2"), .query(query)]
+        let requests = [
+            increment("d", key: nil), increment("d", key: "k1"), .query(query), increment("d", key: nil),
+            increment("d", key: "k2"), .query(query),
+        ]
         node.turn { engine in
             for (position, request) in requests.enumerated() { engine.request(request, token: 100 + UInt64(position)) }
             #expect(replica.callers.parkedCount == requests.count)

@@ -16,7 +16,9 @@ import Testing
     ]
 
     @Test(arguments: steps)
-    func `a step is refused only if it ends beyond the limit that it moves to`(balance: Int64, by: Int64, sum: Int64?) throws {
+    func `a step is refused only if it ends beyond the limit that it moves to`(balance: Int64, by: Int64, sum: Int64?)
+        throws
+    {
         let add = Counter.Add(by: by, min: 0, max: 10)
         guard let sum else {
             let refusal = Counter.OutOfRange(balance: balance, by: by, min: by < 0 ? 0 : nil, max: by > 0 ? 10 : nil)
@@ -27,13 +29,21 @@ import Testing
     }
 
     @Test func `without limits, the bounds are those of 64 bits`() {
-        #expect(throws: Counter.OutOfRange(balance: .max, by: 1, max: .max)) { try Counter.Add(by: 1).decide(counter(.max)) }
-        #expect(throws: Counter.OutOfRange(balance: -1, by: .min, min: .min)) { try Counter.Add(by: .min).decide(counter(-1)) }
+        #expect(throws: Counter.OutOfRange(balance: .max, by: 1, max: .max)) {
+            try Counter.Add(by: 1).decide(counter(.max))
+        }
+        #expect(throws: Counter.OutOfRange(balance: -1, by: .min, min: .min)) {
+            try Counter.Add(by: .min).decide(counter(-1))
+        }
     }
 
     @Test func `a refusal names the balance and the bound`() {
-        #expect("\(Counter.OutOfRange(balance: 10, by: 1, max: 10))" == "10 + 1 is above the maximum of 10; the balance stays 10")
-        #expect("\(Counter.OutOfRange(balance: 1, by: -2, min: 0))" == "1 - 2 is below the minimum of 0; the balance stays 1")
+        #expect(
+            "\(Counter.OutOfRange(balance: 10, by: 1, max: 10))"
+                == "10 + 1 is above the maximum of 10; the balance stays 10")
+        #expect(
+            "\(Counter.OutOfRange(balance: 1, by: -2, min: 0))"
+                == "1 - 2 is below the minimum of 0; the balance stays 1")
     }
 
     private static let balances: [Int64] = [.min, .min + 1, -1, 0, 1, .max - 1, .max]
@@ -57,7 +67,9 @@ import Testing
         (#"{"by":1,"expiresIn":9223372036854775807}"#, "`expiresIn`"), (#"{"by":1,"maximum":1}"#, "`maximum`"),
     ])
     func `limits that cannot be meant are not read`(text: String, member: String) {
-        let error = #expect(throws: JSONError.self) { try JSONCoder<Counter.Add>().decode(Array(text.utf8), isWhole: true) }
+        let error = #expect(throws: JSONError.self) {
+            try JSONCoder<Counter.Add>().decode(Array(text.utf8), isWhole: true)
+        }
         #expect(error?.description.hasPrefix(member) == true)
     }
 }

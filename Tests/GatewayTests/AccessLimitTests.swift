@@ -46,7 +46,7 @@ import Testing
     }
 
     /// The result for a token whose ids begin with `mine-` when it requests something else.
-    private enum Access { case open, leavesOut, refused }
+    private enum Access { case open, leavesOut, refused, refusesEach }
 
     /// Every route in the API description. If one is missing here, the test fails: add what a limited token gets there.
     private static let accessByPath: [String: Access] = [
@@ -55,6 +55,7 @@ import Testing
         "/v1/entities/{kind}": .refused, "/v1/events/{kind}": .refused, "/v1/entities/{kind}/{id}": .refused,
         "/v1/entities/{kind}/{id}/events": .refused,
         "/v1/entities/{kind}/{id}/{name}": .refused,
+        "/v1/batch": .refusesEach, "/v1/aggregates/{kind}": .refused,
         "/v1/cluster": .refused, "/v1/projections": .refused, "/metrics": .refused, "/v1/effects": .refused,
         "/v1/projections/rebuild": .refused, "/v1/projections/skip": .refused,
         "/v1/effects/pause": .refused,
@@ -92,8 +93,12 @@ import Testing
                     // Another kind, or another entity of its own kind.
                     let target = path.key.replacing("{id}", with: kind == "note" ? "other-1" : "mine-1")
                     if kind == "note", !path.key.contains("{id}") { continue }
-                    let answer = try await ask("notes", method.uppercased(), target, method == "post" ? "{}" : nil)
+                    let batch = #"{"requests":[{"kind":"note","id":"other-1","command":"clear"}]}"#
+                    let body = access == .refusesEach ? batch : "{}"
+                    let answer = try await ask("notes", method.uppercased(), target, method == "post" ? body : nil)
                     switch access {
+                    case .refusesEach:
+                        #expect(answer.json["results"]?.array?.map { $0["status"] } == [403], "\(answer)")
                     case .open: #expect(answer.status == 200, "\(method) \(target): \(answer)")
                     case .leavesOut:
                         #expect(
@@ -135,6 +140,12 @@ import Testing
             #expect(ids(feed, "events") == own)
             #expect(feed.json["position"] == (try await ask("all", "GET", "/v1/events/note", nil)).json["position"])
             #expect(ids(try await ask("two", "POST", "/v1/events/note", "{}"), "events") == ["a-1", "b-1"])
+            #expect(try await ask("mine", "GET", "/v1/aggregates/note?sum=writes", nil).body == #"{"count":2,"sum":2,"min":null,"max":null}"#)
+            #expect(try await ask("two", "GET", "/v1/aggregates/note", nil).status == 403)
+            #expect(ids(try await ask("mine", "GET", "/v1/entities/note?order-by=id", nil), "entities") == own)
+            #expect(try await ask("mine", "DELETE", "/v1/entities/note?prefix=other&count=2", nil).status == 403)
+            #expect(try await ask("mine", "DELETE", "/v1/entities/note?where=true&count=2", nil).status == 200)
+            #expect(try await ask("all", "GET", "/v1/aggregates/note", nil).body == #"{"count":4,"sum":null,"min":null,"max":null}"#)
         }
     }
 

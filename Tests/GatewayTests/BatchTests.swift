@@ -28,7 +28,9 @@ import Testing
 
     /// The reply of each result, or its status and error code.
     private func outcomes(_ results: [JSONValue]) -> [String] {
-        results.map { $0["body"]?["reply"]?.description ?? "\($0["status"]!) \($0["body"]!["error"]!["code"]!.string!)" }
+        results.map {
+            $0["body"]?["reply"]?.description ?? "\($0["status"]!) \($0["body"]!["error"]!["code"]!.string!)"
+        }
     }
 
     private static func committed(_ reply: [UInt8] = Array("1".utf8)) -> Response {
@@ -36,12 +38,14 @@ import Testing
     }
 
     @Test func `each result is the answer that the request gets alone`() async throws {
-        try await GatewayStage.runNode { address in
+        try await GatewayStage.runNode { (address) async throws in
             let commands = [
                 ("add", #"{"by":1,"max":1}"#), ("add", #"{"by":1,"max":1}"#), ("add", #"{"by":"x"}"#), ("double", "{}"),
                 ("set", #"{"to":5}"#),
             ]
-            let items = commands.enumerated().map { item("a", #""command":"\#($1.0)","payload":\#($1.1),"key":"k\#($0)""#) }
+            let items = commands.enumerated().map {
+                item("a", #""command":"\#($1.0)","payload":\#($1.1),"key":"k\#($0)""#)
+            }
             let first = try await results(items, at: address)
             #expect(outcomes(first) == ["1", "422 refused", "400 malformed", "404 unknown-command", "1"])
             #expect(first.allSatisfy { $0["replayed"] == nil })
@@ -49,19 +53,25 @@ import Testing
             #expect(again.map { $0["replayed"] == true } == [true, true, false, false, true])
             for (position, (name, payload)) in commands.enumerated() {
                 let alone = try await HTTPAnswer.to(
-                    "POST", "/v1/entities/counter/a/\(name)", ["Idempotency-Key: k\(position)"], body: payload, at: address)
-                #expect(alone.json == first[position]["body"] && Int64(alone.status) == first[position]["status"]?.integer)
+                    "POST", "/v1/entities/counter/a/\(name)", ["Idempotency-Key: k\(position)"], body: payload,
+                    at: address)
+                #expect(
+                    alone.json == first[position]["body"] && Int64(alone.status) == first[position]["status"]?.integer)
                 #expect((alone.fields["idempotent-replayed"] == "true") == (again[position]["replayed"] == true))
             }
             let read = try await results([item("a", balance)], at: address)
-            #expect(try await read[0]["body"] == HTTPAnswer.to("GET", "/v1/entities/counter/a/balance", at: address).json)
+            #expect(
+                try await read[0]["body"] == HTTPAnswer.to("GET", "/v1/entities/counter/a/balance", at: address).json)
         }
     }
 
     @Test func `a full batch for one entity is decided in its order`() async throws {
-        try await GatewayStage.runNode { address in
+        try await GatewayStage.runNode { (address) async throws in
             let items = (0..<250).flatMap { round in
-                [#"\#(increment),"key":"k\#(round)""#, increment, balance, #"\#(increment),"ifRevision":\#(3 * round + 2)"#]
+                [
+                    #"\#(increment),"key":"k\#(round)""#, increment, balance,
+                    #"\#(increment),"ifRevision":\#(3 * round + 2)"#,
+                ]
             }
             let expected = (0..<250).flatMap { round in [1, 2, 2, 3].map { "\(3 * round + $0)" } }
             #expect(try await outcomes(results(items.map { item("a", $0) }, at: address)) == expected)
@@ -69,20 +79,26 @@ import Testing
     }
 
     @Test func `an invalid request fails alone`() async throws {
-        try await GatewayStage.runNode { address in
+        try await GatewayStage.runNode { (address) async throws in
             let malformed = [
-                "1", item("", balance), item("a", #""query":"""#), item("a", #""payload":{}"#), item("a", increment + "," + balance),
-                item("a", balance + #","key":"k""#), item("a", increment + #","key":"a b""#), item("a", increment + #","if_revision":1"#),
+                "1", item("", balance), item("a", #""query":"""#), item("a", #""payload":{}"#),
+                item("a", increment + "," + balance),
+                item("a", balance + #","key":"k""#), item("a", increment + #","key":"a b""#),
+                item("a", increment + #","if_revision":1"#),
                 item("a", increment + #","ifRevision":-1"#),
             ]
             let others = [
-                item("a", balance, kind: "cart"), item("a", balance, kind: "holdfast-consumer"), item("a", #""command":"expire""#),
-                item("a", balance, kind: String(repeating: "k", count: 70_000)), item("a", increment + #","ifRevision":1"#), item("a", increment),
+                item("a", balance, kind: "cart"), item("a", balance, kind: "holdfast-consumer"),
+                item("a", #""command":"expire""#),
+                item("a", balance, kind: String(repeating: "k", count: 70_000)),
+                item("a", increment + #","ifRevision":1"#), item("a", increment),
             ]
             #expect(
-                try await outcomes(results(malformed + others, at: address)) == malformed.map { _ in "400 malformed" } + [
-                    "404 unknown-kind", "404 unknown-kind", "404 unknown-command", "413 too-large", "412 revision-mismatch", "1",
-                ])
+                try await outcomes(results(malformed + others, at: address)) == malformed.map { _ in "400 malformed" }
+                    + [
+                        "404 unknown-kind", "404 unknown-kind", "404 unknown-command", "413 too-large",
+                        "412 revision-mismatch", "1",
+                    ])
             #expect(try await results([], at: address).isEmpty)
         }
     }
@@ -92,7 +108,7 @@ import Testing
             Issue.record("a request reached the node")
             return Self.committed()
         }
-        try await GatewayStage.run(backend) { address in
+        try await GatewayStage.run(backend) { (address) async throws in
             let many = try await post(Array(repeating: item("a", increment), count: 1_001), at: address)
             #expect(many.status == 413 && many.message.contains("the limit is 1000"), "\(many)")
             let long = try await post([item(String(repeating: "a", count: 1 << 20), increment)], at: address)
@@ -105,15 +121,19 @@ import Testing
         }
     }
 
-    @Test func `long replies beyond the answer's limit are left out, and commands are not called undone`() async throws {
+    @Test func `long replies beyond the answer's limit are left out, and commands are not called undone`() async throws
+    {
         let long = Array("\"\(String(repeating: "x", count: (1 << 20) - 2))\"".utf8)
         let backend = ScriptedBackend { request in
-            guard case .query = request else { return Self.committed(request.subject?.entity.count == 1 ? long : [0x31]) }
+            guard case .query = request else {
+                return Self.committed(request.subject?.entity.count == 1 ? long : [0x31])
+            }
             return .answered(Answered(group: GroupID(1), shard: 0, index: .zero, term: .zero, revision: 0, value: long))
         }
-        try await GatewayStage.run(backend) { address in
+        try await GatewayStage.run(backend) { (address) async throws in
             for (members, status) in [(balance, Int64(413)), (increment + #","key":"k""#, 504)] {
-                let found = try await results((1...6).map { item("\($0)", members) } + [item("short", increment)], at: address)
+                let found = try await results(
+                    (1...6).map { item("\($0)", members) } + [item("short", increment)], at: address)
                 let omitted = found.filter { $0["status"] != 200 }
                 #expect(omitted.map { $0["status"]?.integer } == [status, status] && found[6]["status"] == 200)
                 #expect(omitted.allSatisfy { $0["body"]?["error"]?["message"]?.string?.contains("4194304") == true })
@@ -127,9 +147,10 @@ import Testing
             guard let entity = request.subject?.entity else { return .document([]) }
             arrived.withLock { $0 += 1 }
             while arrived.withLock({ $0 }) < 4 { await Task.yield() }
-            return entity == Array("lost".utf8) ? .failed(RequestFailure(.notCommitted, .noMajority, "no owner")) : Self.committed()
+            return entity == Array("lost".utf8)
+                ? .failed(RequestFailure(.notCommitted, .noMajority, "no owner")) : Self.committed()
         }
-        try await GatewayStage.run(backend) { address in
+        try await GatewayStage.run(backend) { (address) async throws in
             let found = try await results(["a", "lost", "a", "b"].map { item($0, increment) }, at: address)
             #expect(outcomes(found) == ["1", "503 no-majority", "1", "1"])
         }
@@ -138,7 +159,7 @@ import Testing
     @Test func `each request takes a slot, and gives it back`() async throws {
         try await GatewayStage.run(ScriptedBackend { _ in Self.committed() }) {
             $0.requestsMax = 2
-        } _: { address in
+        } _: { (address) async throws in
             for _ in 1...2 {
                 let found = try await results((0..<34).map { item("\($0)", increment) }, at: address)
                 #expect(outcomes(found) == Array(repeating: "1", count: 32) + ["503 overloaded", "503 overloaded"])
@@ -151,12 +172,15 @@ import Testing
         defer { try? FileManager.default.removeItem(at: file) }
         var list = AccessTokens()
         let limits = AccessLimits(kinds: ["counter"], commands: ["increment"], prefixes: ["mine"])
-        let reader = list.create(name: "reader", role: .read, limits: AccessLimits(), created: "2026-01-01T00:00:00Z")
-        let limited = list.create(name: "limited", role: .write, limits: limits, created: "2026-01-01T00:00:00Z")
+        let tokens = [
+            list.create(name: "reader", role: .read, limits: AccessLimits(), created: "2026-01-01T00:00:00Z"),
+            list.create(name: "limited", role: .write, limits: limits, created: "2026-01-01T00:00:00Z"),
+        ]
+        let (reader, limited) = (try #require(tokens[0]), try #require(tokens[1]))
         try Data(try JSON.encode(list)).write(to: file)
         try await GatewayStage.runNode {
             $0.tokensFile = file.path
-        } _: { address in
+        } _: { (address) async throws in
             let items = [
                 item("mine", increment), item("other", increment), item("mine", #""command":"set","payload":{"to":9}"#),
                 item("mine", #""command":"clear""#, kind: "note"), item("mine", balance), item("other", balance),
@@ -165,10 +189,15 @@ import Testing
             let denied = "403 forbidden"
             #expect(try await post(items, at: address).status == 401)
             #expect(
-                try await outcomes(results(items, ["Authorization: Bearer \(limited)"], at: address)) == ["1", denied, denied, denied, "1", denied, denied])
+                try await outcomes(results(items, ["Authorization: Bearer \(limited)"], at: address)) == [
+                    "1", denied, denied, denied, "1", denied, denied,
+                ])
             #expect(
-                try await outcomes(results(items, ["Authorization: Bearer \(reader)"], at: address)) == [denied, denied, denied, denied, "1", "0", "404 unknown-kind"])
-            let events = try await HTTPAnswer.to("GET", "/v1/entities/counter/mine/events", ["Authorization: Bearer \(reader)"], at: address)
+                try await outcomes(results(items, ["Authorization: Bearer \(reader)"], at: address)) == [
+                    denied, denied, denied, denied, "1", "0", "404 unknown-kind",
+                ])
+            let events = try await HTTPAnswer.to(
+                "GET", "/v1/entities/counter/mine/events", ["Authorization: Bearer \(reader)"], at: address)
             #expect(events.body.contains("limited"), "\(events)")
         }
     }

@@ -11,7 +11,8 @@ import Testing
                     group.addTask {
                         var answers: [HTTPAnswer] = []
                         for _ in 0..<20 {
-                            answers.append(try await .to("POST", Self.path + "/add", body: #"{"by":1,"max":1000}"#, at: address))
+                            answers.append(
+                                try await .to("POST", Self.path + "/add", body: #"{"by":1,"max":1000}"#, at: address))
                         }
                         return answers
                     }
@@ -27,11 +28,13 @@ import Testing
     @Test func `increment refuses the members of add, and ignores others as before`() async throws {
         try await GatewayStage.runNode { address in
             for member in ["min", "max", "expiresIn"] {
-                let answer = try await HTTPAnswer.to("POST", Self.path + "/increment", body: #"{"by":1,"\#(member)":5}"#, at: address)
+                let answer = try await HTTPAnswer.to(
+                    "POST", Self.path + "/increment", body: #"{"by":1,"\#(member)":5}"#, at: address)
                 #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
                 #expect(answer.message.contains("“\(member)”") && answer.message.contains("“add”"), "\(answer)")
             }
-            let other = try await HTTPAnswer.to("POST", Self.path + "/increment", body: #"{"by":1,"note":5}"#, at: address)
+            let other = try await HTTPAnswer.to(
+                "POST", Self.path + "/increment", body: #"{"by":1,"note":5}"#, at: address)
             #expect(other.json["reply"] == 1)
         }
     }
