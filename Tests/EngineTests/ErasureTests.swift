@@ -61,6 +61,17 @@ import Testing
         #expect(failure.outcome == .unknown && !failure.failure.message.contains("nothing happened"))
     }
 
+    @Test func `a forwarded erasure whose answer is lost has an unknown outcome`() throws {
+        try send("sold")
+        let request = question(try erasure())
+        let other = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm == nil }).node
+        cluster.loses = { sender, _ in sender != other }
+        let token = cluster.ask(request, at: other)
+        try cluster.pass(.seconds(7))
+        guard case .failed(let failure)? = cluster.responses[token] else { throw LoneNode.Unanswered() }
+        #expect(failure.outcome == .unknown)
+    }
+
     @Test func `a late copy of a request does not erase what was written since`() throws {
         try send("sold")
         let request = try erasure()
@@ -107,6 +118,17 @@ import Testing
         blocked.count += 1
         cluster.engines[1].wipeReported(blocked)
         #expect(try progress().pending.isEmpty)
+    }
+
+    @Test func `a member that cannot be reached is pending, as it may have had a replica`() throws {
+        try cluster.join()
+        try cluster.pass(.seconds(10))
+        let away = try #require(cluster.engines.dropFirst().first { $0.replica(GroupID(1)) == nil }).node
+        cluster.kill(away.rawValue)
+        try send("sold")
+        let receipt: ErasureReceipt = try document(erasure())
+        let progress: ErasureProgress = try document(.erasure(at: receipt.index))
+        #expect(progress.pending.contains { $0.node == away && $0.reason.contains("may have had a replica") })
     }
 
     @Test func `a node without a replica is pending until it says that it has none`() {
