@@ -1,6 +1,7 @@
 """The parts of tools/measure that show what Holdfast costs as it grows, rests, restarts and moves."""
 
 import concurrent.futures
+import json
 import re
 import shutil
 import time
@@ -30,6 +31,34 @@ def counters(run):
             for field, goal in zip(["rate", "p99"], goals):
                 run.ratio(f"{ours}, against 100: {field}", ours, theirs, goal, field)
             run.figure(f"{ours}: peak memory, MiB", [many.mebibytes("VmHWM")])
+
+
+def questions(run):
+    """A sum and the top ten of a million counters, commands during such scans, and erasing a thousand counters."""
+    count = run.size(1_000_000)
+    with Holdfast(run, 1, has_http=True) as node:
+        node.touch(count)
+
+        def total():
+            return json.loads(node.get("/v1/aggregates/counter?sum=balance"))["sum"]
+
+        def top_ten():
+            return json.loads(node.get("/v1/entities/counter?order-by=balance+desc&limit=10"))["entities"]
+
+        for name, scan in [("sum", total), ("top ten", top_ten)]:
+            run.figure(f"{name} of {count:,} counters, s", [timed(scan) for _ in run.rounds])
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for _ in run.rounds:
+                node.measure("commands alone", keys=100)
+                commands = pool.submit(node.measure, "commands during sums", keys=100)
+                while not commands.done():
+                    total()
+                commands.result()
+        for field in ["rate", "p99"]:
+            run.ratio(f"commands during sums, against alone: {field}", "commands during sums", "commands alone", "", field)
+        last = json.loads(node.get("/v1/entities/counter?order-by=id&limit=1000"))["entities"][-1]["id"]
+        seconds = timed(lambda: node.command("entity", "erase", "counter", "--where", f"id <= '{last}'", "--yes"))
+        run.figure(f"counting and erasing 1,000 of {count:,} counters, s", [seconds])
 
 
 def shards(run):
