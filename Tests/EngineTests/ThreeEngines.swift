@@ -23,10 +23,15 @@ final class ThreeEngines {
     private var dead: Set<NodeID> = []
     private let runtime: KindRuntime
     private let version: UInt16
+    private var settings: EngineSettings
 
     /// - Parameter version: of the wire protocol.
-    init(_ runtime: KindRuntime, shards: Int, version: UInt32 = FormatVersion.newest) throws {
-        (self.runtime, self.version) = (runtime, UInt16(version))
+    init(
+        _ runtime: KindRuntime, shards: Int, version: UInt32 = FormatVersion.newest,
+        settings: EngineSettings = EngineSettings()
+    ) throws {
+        (self.runtime, self.version, self.settings) = (runtime, UInt16(version), settings)
+        self.settings.checkpointInterval = .seconds(3_600)
         for _ in 1...3 {
             try join()
             try pass(.seconds(3))
@@ -37,8 +42,6 @@ final class ThreeEngines {
 
     /// Starts one more node.
     func join() throws {
-        var settings = EngineSettings()
-        settings.checkpointInterval = .seconds(3_600)
         let number = UInt64(engines.count + 1)
         let (id, address) = (UniqueID(high: 1, low: number), try NodeAddress("node:\(number)"))
         if number > 1 { try order(.join(file: id, name: "", address: address, startCounter: 1, process: id)) }

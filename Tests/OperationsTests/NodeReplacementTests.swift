@@ -9,19 +9,38 @@ import Testing
 
 @Suite(.timeLimit(.minutes(2)))
 struct NodeReplacementTests {
-    @Test func `a repair moves the old node's pins to the new one, and returns its name`() async throws {
-        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
-        defer { try? FileManager.default.removeItem(atPath: folder) }
-        func configuration(_ name: String, seeds: [String]) -> NodeConfiguration {
-            var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
-            (configuration.listenAddress, configuration.seeds, configuration.name) = ("127.0.0.1:0", seeds, name)
-            return configuration
-        }
+    private let folder = NSTemporaryDirectory() + "/holdfast-\(UUID())"
+
+    private func configuration(_ name: String, seeds: [String]) -> NodeConfiguration {
+        var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
+        (configuration.listenAddress, configuration.seeds, configuration.name) = ("127.0.0.1:0", seeds, name)
+        return configuration
+    }
+
+    private func startThree() async throws -> (Node, Node, Node) {
         let one = try await Node.start(configuration("one", seeds: []), kinds: [Counter.self])
         _ = try await one.entities(Counter.self, shards: 2)
         let two = try await Node.start(configuration("two", seeds: [one.address]), kinds: [Counter.self])
         let three = try await Node.start(configuration("three", seeds: [one.address]), kinds: [Counter.self])
         try await one.waitUntilSettled(members: 3)
+        return (one, two, three)
+    }
+
+    @Test func `a repair whose time is over after it has replaced the node has an unknown outcome`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let (one, two, three) = try await startThree()
+        await three.stop()
+        let failure = await #expect(throws: OperationFailure.self) {
+            _ = try await NodeReplacement.run(
+                configuration("three", seeds: [one.address]), kinds: [Counter.self], timeout: .zero)
+        }
+        #expect(failure?.kind == .outcomeUnknown)
+        for node in [two, one] { await node.stop() }
+    }
+
+    @Test func `a repair moves the old node's pins to the new one, and returns its name`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let (one, two, three) = try await startThree()
         _ = try await one.change(.move(group: one.clusterMap().group("counter/1"), node: three.id))
         await three.stop()
 

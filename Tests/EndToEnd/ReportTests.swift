@@ -1,0 +1,98 @@
+import Foundation
+import Holdfast
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProcesses
+import HoldfastProtocol
+import Testing
+
+extension EndToEnd {
+    /// What operators' commands say they have done, and what they have not.
+    @Suite struct Reports {
+        @Test func `the version is the newest one of the changelog`() async throws {
+            try await Stage.run { stage in
+                let changelog = URL(filePath: #filePath).deletingLastPathComponent().path + "/../../CHANGELOG.md"
+                let lines = try String(contentsOfFile: changelog, encoding: .utf8).split(separator: "\n")
+                let heading = try #require(lines.first { $0.hasPrefix("## ") })
+                let version = heading.dropFirst(3).replacing(" (unreleased)", with: "-dev")
+                #expect(try await stage.run(["--version"]).line == String(version))
+            }
+        }
+
+        @Test func `a backup counts the entries that it has, and a restore says that pins and names are gone`()
+            async throws
+        {
+            try await Stage.run { stage in
+                let node = try await stage.startOne(
+                    arguments: ["--shards", "1", "--retain", "10", "--checkpoint-entries", "10"])
+                try await stage.incrementEach("c", 0..<60, at: node)
+                try #require(try await stage.run(["cluster", "move", "counter/0", "1"], at: node).exit == .code(0))
+                func entries(in source: [String]) async throws -> Int {
+                    let export = try await stage.run(["journal", "export"] + source)
+                    try #require(export.exit == .code(0), "\(export)")
+                    return export.output.split(separator: "\n").dropFirst().dropLast()
+                        .count { !$0.contains(#""type":"checkpoint""#) }
+                }
+                let end = ContinuousClock.now + .seconds(30)
+                while try await entries(in: ["--data", node.launch.data]) > 30 {
+                    try #require(ContinuousClock.now < end, "nothing was trimmed")
+                    try await Task.sleep(for: .milliseconds(200))
+                }
+                let backup = stage.folder + "/backup"
+                let taken = try await stage.run(["cluster", "backup", "--to", backup], at: node)
+                let count = try await entries(in: ["--from", backup])
+                #expect(count >= 10 && taken.output.contains("with \(count) entries, verified"), "\(taken)")
+
+                let launch = try stage.launch("other")
+                let restore = try await stage.run(["journal", "restore", "--from", backup, "--data", launch.data])
+                #expect(restore.output.contains("No longer pinned to a node: counter/0"), "\(restore)")
+                let restored = try await stage.start(launch)
+                let (warning, limit) = ("--name is not used", ContinuousClock.now + .seconds(30))
+                while !restored.endOfLog(lines: 100).contains(warning) {
+                    try #require(ContinuousClock.now < limit, "no warning about the name")
+                    try await Task.sleep(for: .milliseconds(100))
+                }
+                #expect(!node.endOfLog(lines: 100).contains(warning))
+            }
+        }
+
+        @Test func `a dead node leaves the cluster unsettled, and a move to it unfinished`() async throws {
+            try await Stage.run { stage in
+                let nodes = try await stage.startThree(arguments: ["--shards", "1", "--down-after-seconds", "600"])
+                let status = try await Cluster.connect(to: [nodes[0].address]).closing { try await $0.status() }
+                let busy = status.shards.compactMap(\.owner).map { Int($0.rawValue) }
+                let idle = try #require((1...3).first { !busy.contains($0) })
+                let other = nodes[idle % 3]
+                nodes[idle - 1].kill()
+                _ = await nodes[idle - 1].waitForExit()
+                let wait = try await stage.run(["cluster", "wait", "3", "--settled", "--timeout", "2"], at: other)
+                #expect(wait.exit == .code(69) && wait.errors.contains("node \(idle) does not answer"), "\(wait)")
+                let move = try await stage.run(
+                    ["cluster", "move", "counter/0", "\(idle)", "--timeout", "2"], at: other)
+                #expect(move.exit == .code(75) && move.errors.contains("The move continues"), "\(move)")
+            }
+        }
+
+        @Test func `a recovery warns of messages, and ends with 75 if its time is over after it has begun`()
+            async throws
+        {
+            try await Stage.run { stage in
+                let nodes = try await stage.startThree(arguments: ["--shards", "1"])
+                for node in nodes[1...] { node.kill() }
+                for node in nodes[1...] { _ = await node.waitForExit() }
+                let recover = ["cluster", "recover", "2", "3"]
+                let report = try await stage.run(recover, at: nodes[0])
+                #expect(report.output.contains("a transfer may be credited and never debited"), "\(report)")
+
+                // This leaves time for one step at most, as a pause of 50 ms follows each.
+                let end = ContinuousClock.now + .seconds(30)
+                var cut: Stage.Result
+                repeat {
+                    try #require(ContinuousClock.now < end, "the recovery has not begun")
+                    cut = try await stage.run(recover + ["--yes", "--timeout", "0.05"], at: nodes[0])
+                } while try await !stage.run(recover, at: nodes[0]).output.contains("This recovery has begun")
+                #expect(cut.exit == .code(75), "\(cut)")
+            }
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import HoldfastPrimitives
+import Testing
+
+@testable import HoldfastProtocol
+
+/// An operator's change has three outcomes, as a command has.
+@Suite struct ChangeOutcomeTests {
+    private static func question(_ topic: ShardQuestion.Topic) -> Request {
+        .shard(ShardQuestion(kind: "counter", shard: 0, topic: topic))
+    }
+
+    private func outcomeAfterLostAttempt(of request: Request) -> RequestFailure.Outcome? {
+        var program = Program()
+        let call = program.begin(request, timeout: .milliseconds(300))
+        program.lose(call)
+        while program.answers[call] == nil {
+            program.resume()
+            program.answer(call, .moving)
+        }
+        return program.failure(call)?.outcome
+    }
+
+    @Test(arguments: [
+        question(.erase([97], traces: [])), question(.settle(work: 1, isDropped: true)),
+        question(.activate(version: 2, isDryRun: false)), .cluster(.directory([])),
+        .cluster(.replica(ReplicaInquiry(node: NodeID(1), group: GroupID(1), question: .remake([[97]])))),
+    ])
+    func `a change whose answer was lost may have happened`(request: Request) {
+        #expect(outcomeAfterLostAttempt(of: request) == .unknown)
+    }
+
+    @Test(arguments: [question(.traces(of: [97])), question(.activate(version: 2, isDryRun: true)), .cluster(.status)])
+    func `a question whose answer was lost has changed nothing`(request: Request) {
+        #expect(outcomeAfterLostAttempt(of: request) == .notCommitted)
+    }
+}
