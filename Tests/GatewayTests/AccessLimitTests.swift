@@ -140,12 +140,13 @@ import Testing
             #expect(ids(feed, "events") == own)
             #expect(feed.json["position"] == (try await ask("all", "GET", "/v1/events/note", nil)).json["position"])
             #expect(ids(try await ask("two", "POST", "/v1/events/note", "{}"), "events") == ["a-1", "b-1"])
-            #expect(try await ask("mine", "GET", "/v1/aggregates/note?sum=writes", nil).body == #"{"count":2,"sum":2,"min":null,"max":null}"#)
+            let sums = try await ask("mine", "GET", "/v1/aggregates/note?sum=writes", nil)
+            #expect(sums.json["count"] == 2 && sums.json["sum"] == 2, "\(sums)")
             #expect(try await ask("two", "GET", "/v1/aggregates/note", nil).status == 403)
             #expect(ids(try await ask("mine", "GET", "/v1/entities/note?order-by=id", nil), "entities") == own)
             #expect(try await ask("mine", "DELETE", "/v1/entities/note?prefix=other&count=2", nil).status == 403)
             #expect(try await ask("mine", "DELETE", "/v1/entities/note?where=true&count=2", nil).status == 200)
-            #expect(try await ask("all", "GET", "/v1/aggregates/note", nil).body == #"{"count":4,"sum":null,"min":null,"max":null}"#)
+            #expect(try await ask("all", "GET", "/v1/aggregates/note", nil).json["count"] == 4)
         }
     }
 

@@ -19,7 +19,8 @@ struct CounterIncrement: AsyncParsableCommand {
             minute: counter increment alice --max 100 --expires-in 60
 
             An increment that is repeated with the same --request-id counts once, and prints its first result. Ids \
-            are remembered for at least ten minutes, and as long as they are among the last 100,000 of their shard.
+            are remembered for at least ten minutes or as long as `kinds set` says, and while they are among the last \
+            100,000 of their shard.
             """)
 
     @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
