@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test func `an id that looks like an option comes after two dashes`() throws {
-        #expect(try parse(CounterGet.self, "counter", "get", "--", "--json").id == "--json")
+        #expect(try parse(CounterGet.self, "counter", "get", "--", "--json").ids == ["--json"])
         #expect(!Invocation(["counter", "get", "--", "--json"]).wantsJSON)
         #expect(Invocation(["counter", "get", "x", "--json"]).wantsJSON)
     }
