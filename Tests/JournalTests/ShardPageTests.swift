@@ -1,11 +1,12 @@
 import HoldfastEngine
+import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
-import HoldfastShards
 import Testing
 
 @testable import HoldfastJournal
+@testable import HoldfastShards
 
 /// Lists and feeds of a whole shard.
 @Suite struct ShardPageTests {
@@ -37,6 +38,29 @@ import Testing
     ) throws -> (found: [String], next: String?) {
         let page = try reader.entities(group1, selection, changed: changed).get()
         return (page.entities.map { "\($0.id) \($0.revision) \($0.state.map { "\($0)" } ?? "quarantined")" }, page.next)
+    }
+
+    @Test func `a sum takes each entity's newest state once, and no erased one, however its pages end`() throws {
+        let folder = Folder()
+        let file = try journal(folder, [row("evicted", 1, 1), row("newer", 1, 20), row("gone", 1, 300)])
+        let reader = try JournalReader(directory: folder.path)
+        defer { reader.close(); try? file.close() }
+        let changed = [row("newer", 2, 4_000), row("newer", 2, 4_000)] + (0..<200).map { row("m\($0)", 1, 10_000) }
+        var stale = StaleStates()
+        let pepper = UniqueID(high: 1, low: 2)
+        (stale.pepper, stale.erased) = (pepper, [Erasure.hash(Array("gone".utf8), pepper): 2])
+        var selection = EntitySelection([.count: "1", .sum: "balance"], after: [], limit: 1)
+        var (total, pages) = (Aggregate(), 0)
+        while true {
+            let page = try reader.entities(
+                group1, selection, changed: changed.filter { selection.takes($0.entity) }, stale: stale
+            ) { false }.get()
+            total.add(try #require(page.aggregate))
+            pages += 1
+            guard let next = page.next else { break }
+            selection.after = Array(next.utf8)
+        }
+        #expect(total.count == 202 && total.sum == 2_004_001 && pages > 1, "\(total)")
     }
 
     @Test func `a list has the checkpoint's entities and those of memory, by the bytes of their ids`() throws {

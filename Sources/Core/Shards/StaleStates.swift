@@ -5,10 +5,10 @@ internal import HoldfastPrimitives
 public struct StaleStates: Sendable {
     /// By hash, the revisions of erasures whose entities were not in memory, and are in the journal until the next
     /// checkpoint.
-    fileprivate var erased: [UInt64: UInt64] = [:]
-    fileprivate var pepper: UniqueID?
+    var erased: [UInt64: UInt64] = [:]
+    var pepper: UniqueID?
     /// That of the serving code; nil if the kind has never changed.
-    fileprivate var codeID: UInt32?
+    var codeID: UInt32?
 
     /// No state is out of date.
     public init() {}

@@ -51,12 +51,13 @@ package struct PastState {
             return newest.recordedAt <= time.milliseconds
         }
         // All its events are trimmed, so they are not later than the shard's oldest one. That holds only on one
-        // replica, and the same term means the same owner.
+        // replica, and unless the entity is erased meanwhile.
         let question = ShardQuestion(
             kind: kind, shard: now.shard, topic: .events(EventSelection(start: .oldest, limit: 1)))
         let page = try await channel.perform(.shard(question), timeout: timeout).decoded(by: FeedPage.init(encoded:))
-        guard try await current().term == now.term else {
-            throw Failure(.ownerChanged, "the shard's owner has changed during the read; ask again")
+        let after = try await current()
+        guard after.term == now.term, after.revision == now.revision else {
+            throw Failure(.unavailable, "the entity or its shard's owner has changed during the read; ask again")
         }
         guard let oldest = page.events.first, Moment(oldest.recordedAt) <= time else { throw trimmed }
         return true
