@@ -72,8 +72,10 @@ import Testing
             try await cluster.entities(Counter.self)[id].state().state.balance
         }
 
-        func failure(_ body: () async throws -> [Int]) async -> OperationFailure? {
-            do { _ = try await body() } catch { return error as? OperationFailure }
+        func failure(of text: String, _ command: String = "counter increment", with settings: Loader.Settings = .init())
+            async -> OperationFailure?
+        {
+            do { try await load(text, command, with: settings) } catch { return .describing(error) }
             return nil
         }
     }
@@ -132,7 +134,7 @@ import Testing
     @Test func `a killed load is completed while the keys are remembered`() async throws {
         try await run { (it) async throws in
             try await it.crash(file(1...25), sent: 4)
-            #expect(await it.failure { try await it.load(file((1...25).reversed())) }?.code == "similar-load")
+            #expect(await it.failure(of: file((1...25).reversed()))?.code == "similar-load")
             #expect(try await it.load(file(1...25)) == [11, 14, 0])
             #expect(try await it.balance() == 325)
         }
@@ -142,7 +144,7 @@ import Testing
         try await run { (it) async throws in
             try await it.crash(file(1...25), sent: 4)
             try await it.forgetKeys()
-            let failure = await it.failure { try await it.load(file(1...25)) }
+            let failure = await it.failure(of: file(1...25))
             #expect(failure?.code == "in-doubt" && failure?.message.hasPrefix("lines 12 to 21 of file") == true)
             #expect(try await it.balance() == 105)
             #expect(
@@ -169,10 +171,12 @@ import Testing
         try await run { (it) async throws in
             try await it.load(file(1...25), stop: 10)
             try await it.forgetKeys()
-            #expect(await it.failure { try await it.load(file(1...30)) }?.message.contains("--grown") == true)
+            #expect(await it.failure(of: file(1...30))?.message.contains("--grown") == true)
             #expect(try await it.load(file(1...30), with: .init(hasGrown: true)) == [10, 20, 0])
             #expect(try await it.load(file(1...31), with: .init(hasGrown: true)) == [1, 30, 0])
             for count in [25, 30, 31] { #expect(try await it.load(file(1...count)) == [0, count, 0]) }
+            let older = await it.failure(of: file(1...28), with: .init(hasGrown: true))
+            #expect(older?.code == "similar-load")
             #expect(try await it.balance() == 496)
         }
     }
@@ -183,7 +187,7 @@ import Testing
             let otherDay = file(1...120).replacing("by\na,1\n", with: "by,day\na,1,Monday\n")
             for text in [file((1...120).reversed()), file(1...110), file(Array(1...119) + [7]), otherDay] {
                 #expect(
-                    await it.failure { try await it.load(text, with: .init(hasGrown: true)) }?.code == "similar-load")
+                    await it.failure(of: text, with: .init(hasGrown: true))?.code == "similar-load")
             }
             #expect(try await it.balance() == 7_260)
             #expect(try await it.load(file([1, 2, 4])) == [3, 0, 0])
@@ -248,9 +252,7 @@ import Testing
         @Test func `a full disk loses no refused line`() async throws {
             try await run { (it) async throws in
                 let text = #"{"id":"a","text":"t"}"# + "\n" + #"{"id":"b","text":""}"#
-                let failure = await it.failure {
-                    try await it.load(text, "notebook write", with: .init(refusedPath: "/dev/full"))
-                }
+                let failure = await it.failure(of: text, "notebook write", with: .init(refusedPath: "/dev/full"))
                 #expect(failure?.code == "full" && failure?.message.contains("Run it again") == true)
                 #expect(
                     try await it.load(text, "notebook write", with: .init(refusedPath: it.refusedPath)) == [0, 1, 1])
@@ -288,7 +290,7 @@ import Testing
 
     @Test func `a cluster that is not finalized gets neither lines nor the records' kind`() async throws {
         try await run(format: FormatVersion.third) { (it) async throws in
-            #expect(await it.failure { try await it.load(file(1...3)) }?.message.contains("cluster finalize") == true)
+            #expect(await it.failure(of: file(1...3))?.message.contains("cluster finalize") == true)
             #expect(try await it.cluster.clusterMap().kinds.map(\.name) == ["counter", "notebook"])
             #expect(try await it.balance() == 0)
         }

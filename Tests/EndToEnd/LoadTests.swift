@@ -26,15 +26,18 @@ extension EndToEnd {
             }
         }
 
-        /// Returns once the loader has applied more lines.
-        private func startLoading(_ path: String, in stage: Stage, at node: ChildNode) async throws -> ChildProcess {
-            let before = try await balances(at: node).reduce(0, +)
+        /// Returns once more than `applied` lines have taken effect.
+        private func startLoading(_ path: String, in stage: Stage, at node: ChildNode, beyond applied: Int64 = 0)
+            async throws -> ChildProcess
+        {
             let loader = try ChildProcess.start(
                 ChildProcess.Launch(
                     executable: Stage.executable, arguments: ["counter", "load", path, "--connect", node.address],
                     errorFile: stage.folder + "/loader.err"))
-            while try await balances(at: node).reduce(0, +) == before {
-                try #require(await loader.waitForExit(timeout: .milliseconds(5)) == nil)
+            while try await balances(at: node).reduce(0, +) <= applied {
+                guard let exit = await loader.waitForExit(timeout: .milliseconds(50)) else { continue }
+                try #require(exit == .code(0))
+                break
             }
             return loader
         }
@@ -47,9 +50,13 @@ extension EndToEnd {
                 killed.signal(SIGKILL)
                 _ = await killed.waitForExit(timeout: .seconds(60))
 
-                let loader = try await startLoading(path, in: stage, at: nodes[1])
+                // Lines of the killed loader may still arrive, but only those of its step.
+                let step = min(try await balances(at: nodes[0]).reduce(0, +) / 10_000 + 1, 2)
+                let loader = try await startLoading(path, in: stage, at: nodes[1], beyond: step * 10_000)
                 nodes[1].kill()
-                #expect(await loader.waitForExit(timeout: .seconds(120)) == .code(0))
+                let exit = await loader.waitForExit(timeout: .seconds(120))
+                let errors = try String(contentsOfFile: stage.folder + "/loader.err", encoding: .utf8)
+                #expect(exit == .code(0), "\(errors)")
                 #expect(try await balances(at: nodes[0]) == Array(repeating: Int64(Self.lines / 100), count: 100))
                 let again = try await stage.run(["counter", "load", path], at: nodes[2])
                 #expect(again.line == "0 applied, 30,000 repeated, 0 refused", "\(again)")

@@ -12,6 +12,7 @@ struct CSV: Hashable {
     func cells(of line: [UInt8], number: Int, more: () throws -> [UInt8]?) throws -> [[UInt8]] {
         var (line, position) = (line, 0)
         var cells: [[UInt8]] = []
+        cells.reserveCapacity(4)
         func flaw(_ reason: String, isFinal: Bool) -> FileFlaw {
             FileFlaw(line: number, place: "column \(cells.count + 1)", reason: reason, isFinal: isFinal)
         }

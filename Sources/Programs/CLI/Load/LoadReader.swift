@@ -11,7 +11,7 @@ struct LoadLine: Hashable, Sendable {
     /// Empty if it has none.
     var key: [UInt8] = []
     var payload: [UInt8] = []
-    /// Its cells or members, for the file of refused lines.
+    /// Its row or object, for the file of refused lines.
     var source: [UInt8] = []
 }
 
@@ -202,7 +202,7 @@ struct LoadReader {
                 try note(cell, number: number)
                 if jsonColumns.count < Self.namesMax { jsonColumns[name] = cell.column }
             }
-            if cell.column.role != .note { cells.append(cell) }
+            cells.append(cell)
         }
         cells.sort { $0.column.title < $1.column.title }
         try refuseDoubles(in: cells, number: number)
@@ -213,7 +213,10 @@ struct LoadReader {
                 reason: "it has no member “\(column.title)”; add it, or name another with --column \(column.name)=NAME")
         }
         var parsed = try parse(cells, number: number)
-        if keepsSource { parsed.line.source = Self.members(cells.map { ($0.column.title, $0.bytes) }) }
+        if keepsSource {
+            parsed.line.source = Self.object(
+                cells.filter { $0.column.role != .note }.map { ($0.column.title, $0.bytes) })
+        }
         return parsed
     }
 
@@ -227,17 +230,16 @@ struct LoadReader {
                 case .key: parsed.line.key = try Self.key(in: cell)
                 case .member(let type):
                     if let json = try json(in: cell, type) { members.append((cell.column.name, json)) }
-                case .unused:
+                case .unused, .note:
                     let text = Self.text(in: cell)
                     if !text.isEmpty { parsed.unused &+= Checksum.xxh64(text) }
-                case .note: break
                 }
             } catch {
                 throw FileFlaw(line: number, place: cell.place, reason: error.reason)
             }
         }
         members.sort { $0.name < $1.name }
-        parsed.line.payload = [UInt8(ascii: "{")] + Self.members(members) + [UInt8(ascii: "}")]
+        parsed.line.payload = Self.object(members)
         try check(parsed.line, cells)
         parsed.meaning = Self.meaning(of: parsed.line, members)
         return parsed
@@ -320,15 +322,17 @@ struct LoadReader {
         return try type.json(for: text, mayGroupByPoint: csv?.delimiter == UInt8(ascii: ";"))
     }
 
-    /// The members of a JSON object, without its braces.
-    private static func members(_ members: [(name: String, json: [UInt8])]) -> [UInt8] {
+    private static func object(_ members: [(name: String, json: [UInt8])]) -> [UInt8] {
         var bytes: [UInt8] = []
+        bytes.reserveCapacity(64)
+        bytes.append(UInt8(ascii: "{"))
         for (name, json) in members {
-            if !bytes.isEmpty { bytes.append(UInt8(ascii: ",")) }
+            if bytes.count > 1 { bytes.append(UInt8(ascii: ",")) }
             bytes += JSONValue.string(name).serialized()
             bytes.append(UInt8(ascii: ":"))
             bytes += json
         }
+        bytes.append(UInt8(ascii: "}"))
         return bytes
     }
 
@@ -341,7 +345,9 @@ struct LoadReader {
         for (name, json) in members {
             let text = unquoted(json)
             writer.writeLong(Array(name.utf8))
-            writer.writeLong((try? JSON.canonical(text)) ?? text)
+            // For speed: digits without a zero at their end are canonical already.
+            let isCanonical = text.last != UInt8(ascii: "0") && text.allSatisfy(\.isDigit)
+            writer.writeLong(isCanonical ? text : (try? JSON.canonical(text)) ?? text)
         }
         return writer.bytes
     }

@@ -58,7 +58,11 @@ struct LoadTarget: Sendable {
     }
 
     private mutating func learn<E: Entity, C: Command<E>>(_: C.Type, of _: E.Type) {
-        check = { _ = try JSON.decode(C.self, from: $0, isWhole: !C.ignoresUnknownMembers) }
+        let direct = C.self as? any (DirectJSON & Sendable).Type
+        check = { payload in
+            if direct?.recognize(payload) != nil { return }
+            _ = try JSON.decode(C.self, from: payload, isWhole: !C.ignoresUnknownMembers)
+        }
         let schema = Schema.of(C.self)
         guard let members = schema["properties"]?.object?.members else { return }
         let required = schema["required"]?.array ?? []

@@ -102,6 +102,9 @@ struct Loader {
                 "has the same first \(CheckedFile.openingLines) lines as a file that was loaded at \(edited.time), "
                     + "but differs later. If it was edited or cut, load only the lines that are new")
         }
+        if let id = shorter?.id, let other = loads.first(where: { $0.record.plan?.previous == id }) {
+            throw similar("continues an earlier load, but so did another file at \(other.record.time)")
+        }
         if let record = shorter?.record, !settings.hasGrown {
             throw similar(
                 "begins with the \(counted(record.lines, "line")) of a load at \(record.time). If the file has "
@@ -205,7 +208,8 @@ struct Loader {
 
     private func stopped(by error: any Error, _ record: LoadRecord) -> CommandFailure {
         var failure = CommandFailure.describing(error)
-        guard failure.code != "in-doubt" else { return failure }
+        // Running it again does not help with these.
+        guard failure.code != "in-doubt", failure.code != Failure.Code.unknownCommand.rawValue else { return failure }
         // Exit code 69 would say that nothing happened.
         if failure.kind == .unavailable { (failure.kind, failure.code) = (.outcomeUnknown, "outcome-unknown") }
         failure.message =

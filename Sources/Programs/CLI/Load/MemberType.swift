@@ -52,8 +52,6 @@ enum MemberType: Hashable, Sendable {
 
     private static let (point, comma, zero) = (UInt8(ascii: "."), UInt8(ascii: ","), UInt8(ascii: "0"))
 
-    private static func isDigit(_ byte: UInt8) -> Bool { byte &- zero < 10 }
-
     private static func withoutSign(_ cell: [UInt8]) -> ArraySlice<UInt8> {
         cell.dropFirst(cell.first == UInt8(ascii: "-") || cell.first == UInt8(ascii: "+") ? 1 : 0)
     }
@@ -61,7 +59,7 @@ enum MemberType: Hashable, Sendable {
     /// Reads `+5`, `007` and `5.0`.
     private static func wholeNumber(_ cell: [UInt8]) -> [UInt8]? {
         let number = withoutSign(cell)
-        let digits = number.prefix(while: isDigit)
+        let digits = number.prefix(while: \.isDigit)
         let rest = number[digits.endIndex...]
         guard !digits.isEmpty, rest.isEmpty || (rest.first == point && rest.dropFirst().allSatisfy { $0 == zero })
         else { return nil }
@@ -77,7 +75,7 @@ enum MemberType: Hashable, Sendable {
             throw Unreadable(reason: "\(cell.shown) is not a whole number in plain digits, such as 1500 or -3")
         }
         let written = cell.prefix { $0 | 0x20 != UInt8(ascii: "e") }
-        guard !written.contains(point) || written.count(where: isDigit) >= String(value.magnitude).count else {
+        guard !written.contains(point) || written.count(where: \.isDigit) >= String(value.magnitude).count else {
             throw Unreadable(
                 reason: "\(cell.shown) may have been rounded when the file was saved; write all its digits")
         }
@@ -87,8 +85,8 @@ enum MemberType: Hashable, Sendable {
     /// Countries disagree on whether a comma or point begins the fraction or groups thousands.
     private static func refuseAmbiguous(_ cell: [UInt8], mayGroupByPoint: Bool) throws(Unreadable) {
         let number = withoutSign(cell)
-        guard let mark = number.firstIndex(where: { !isDigit($0) }), mark > number.startIndex,
-            number.allSatisfy({ isDigit($0) || $0 == point || $0 == comma })
+        guard let mark = number.firstIndex(where: { !$0.isDigit }), mark > number.startIndex,
+            number.allSatisfy({ $0.isDigit || $0 == point || $0 == comma })
         else { return }
         let isGroup = mark - number.startIndex <= 3 && number.first != zero && number.endIndex - mark == 4
         guard number.contains(comma) || (isGroup && mayGroupByPoint) else { return }

@@ -51,7 +51,7 @@ final class RefusedLines {
                 bytes += csv.row([Array(mark.utf8), Array(error.utf8)]) + [csv.delimiter] + line.source
             } else {
                 bytes += #"{"\#(Self.markTitle)":"\#(mark)","\#(Self.errorTitle)":\#(JSONValue.string(error)),"#.utf8
-                bytes += line.source + [UInt8(ascii: "}")]
+                bytes += line.source.dropFirst()
             }
             bytes.append(.lineFeed)
         }
@@ -73,7 +73,7 @@ final class RefusedLines {
             // A last line without its end was being written at a crash.
             guard lines.offset > size + off_t(line.count) else { return }
             if line.starts(with: start) {
-                let digits = line.dropFirst(start.count).prefix { $0 &- UInt8(ascii: "0") < 10 }
+                let digits = line.dropFirst(start.count).prefix(while: \.isDigit)
                 guard let index = Int(String(decoding: digits, as: UTF8.self)), index <= done else { return }
                 count += 1
             }

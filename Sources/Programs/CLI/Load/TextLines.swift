@@ -148,6 +148,8 @@ extension UInt8 {
     static let lineFeed = UInt8(ascii: "\n")
     static let carriageReturn = UInt8(ascii: "\r")
     static let quote = UInt8(ascii: "\"")
+
+    var isDigit: Bool { self &- UInt8(ascii: "0") < 10 }
 }
 
 extension [UInt8] {
