@@ -28,6 +28,8 @@ public enum Migrations {
     package static let workRows = 7
     /// The same from its first row in `erasures` on.
     package static let erasureRows = 8
+    /// The same from its first row in `key_answers` on.
+    package static let keyAnswers = 8
 
     /// The statements that create the current views.
     public static let views: String = text(PackageResources.views_sql)

@@ -22,6 +22,37 @@ CREATE TABLE scrubs (
   -- As in `segments.entities`.
   segment_hash INTEGER NOT NULL,
   before_index INTEGER NOT NULL,
+  -- Its rows in `key_answers` below this index are still to be deleted.
+  keys_before INTEGER NOT NULL,
   checksum INTEGER NOT NULL,
   PRIMARY KEY (replica, entity)
 ) STRICT, WITHOUT ROWID;
+
+-- Replaces `request_keys` from format floor 4 on, with the same columns. In the order of the log, so that a checkpoint
+-- writes few pages however many keys there are. `user_version` goes up with the first row.
+CREATE TABLE key_answers (
+  replica INTEGER NOT NULL,
+  log_index INTEGER NOT NULL,
+  entity TEXT NOT NULL,
+  request_key TEXT NOT NULL,
+  recorded_at INTEGER NOT NULL,
+  term INTEGER NOT NULL,
+  revision INTEGER NOT NULL,
+  fingerprint INTEGER NOT NULL,
+  reply TEXT NOT NULL,
+  refusal TEXT,
+  checksum INTEGER NOT NULL,
+  PRIMARY KEY (replica, log_index)
+) STRICT, WITHOUT ROWID;
+
+-- Lists up to 4,096 consecutive rows of `key_answers`, for starts and erasures.
+CREATE TABLE key_hashes (
+  replica INTEGER NOT NULL,
+  last_index INTEGER NOT NULL,
+  -- For each key, its entity's hash as in `segments.entities`.
+  entities BLOB NOT NULL,
+  -- For each key, the distance of its entry from `last_index` (u32) and its hash (u64).
+  hashes BLOB NOT NULL,
+  checksum INTEGER NOT NULL
+) STRICT;
+CREATE UNIQUE INDEX key_hashes_by_index ON key_hashes (replica, last_index);

@@ -76,6 +76,8 @@ public struct EngineHealth: Sendable {
     public var work: [Work] = []
     /// The share of its bound that the fullest shard led here uses, by kind, type and target of the work.
     package var backlogs: [[String]: Double] = [:]
+    /// By kind: the idempotency keys of the replicas here, and the share of its bound that the fullest one uses.
+    package var keys: [String: (count: Int, ratio: Double)] = [:]
 
     public struct Work: Sendable {
         public var kind: String
@@ -111,6 +113,10 @@ extension Engine {
             health.uncommitted += replica.callers.entries.count
             health.loading += replica.callers.parkedCount
             health.ownerless += replica.callers.queue.count
+            if replica.isShard {
+                let (count, known) = (replica.shard!.keyCount, health.keys[replica.kind] ?? (0, 0))
+                health.keys[replica.kind] = (known.count + count, max(known.ratio, Double(count) / Double(max(1, keysMax))))
+            }
             guard replica.raft.role == .leader else { continue }
             health.led += 1
             for backlog in replica.shard?.backlogs(floor: formatFloor) ?? [] {

@@ -143,9 +143,10 @@ extension Engine {
         var found: [Problem] = []
         for replica in replicas where replica.servingTerm != nil && replica.isShard {
             // The other problems keep a replica active.
-            guard replica.isActive || !replica.shard!.quarantines.isEmpty || !quarantine[replica.group].isEmpty else {
-                continue
-            }
+            guard
+                replica.isActive || !replica.shard!.quarantines.isEmpty || !quarantine[replica.group].isEmpty
+                    || hasManyKeys(replica)
+            else { continue }
             func add(_ type: ProblemType, target: String = "", _ message: String) {
                 let subject = target.isEmpty ? replica.kind : "\(replica.kind)/\(target)"
                 found.append(
@@ -159,6 +160,12 @@ extension Engine {
                 .map { String(decoding: $0, as: UTF8.self) }
             if !quarantined.isEmpty {
                 add(.quarantine, "has \(Problem.list(quarantined.sorted().map { "“\($0)”" })) in quarantine")
+            }
+            if hasManyKeys(replica) {
+                let keys = keys(of: replica)
+                add(
+                    keys.count >= keys.max ? .keysFull : .keysHigh,
+                    "remembers \(keys.count) of at most \(keys.max) idempotency keys, each for \(keys.rememberSeconds) s")
             }
             for backlog in replica.shard!.backlogs(floor: formatFloor) {
                 let queue = backlog.queue

@@ -36,6 +36,8 @@ package enum Action: Hashable, Sendable {
     /// The entry's timers are found by the bytes of their ids and names. From format 4 on, it is the last action of
     /// every entry that sets or cancels a timer. In older ones, texts that Swift calls equal name the same timer.
     case compareBytes
+    /// From now on the shard remembers idempotency keys for this long. From format 4 on.
+    case rememberKeys(milliseconds: Int64)
 }
 
 /// What is kept forever about an erased entity: a keyed hash of its id, the erasure's revision, so that a new entity of
@@ -207,7 +209,7 @@ package struct Parked: Codable, Hashable, Sendable {
 extension Action: Codable {
     private enum Key: String, CodingKey {
         case tell, timer, cancel, perform, done, park, retry, drop, lineage, erase, erasedKeys, quarantine, release
-        case compareBytes
+        case compareBytes, rememberKeys
     }
 
     package init(from decoder: any Decoder) throws {
@@ -231,6 +233,7 @@ extension Action: Codable {
             case .erase: .erase(try values.decode(Erasure.self, forKey: key))
             case .erasedKeys: .erasedKeys(try values.decode(KeyHashes.self, forKey: key))
             case .compareBytes: .compareBytes
+            case .rememberKeys: .rememberKeys(milliseconds: try values.decode(Int64.self, forKey: key))
             case .quarantine: .quarantine(try values.decode(String.self, forKey: key))
             case .release: .release(try values.decode(String.self, forKey: key))
             }
@@ -251,6 +254,7 @@ extension Action: Codable {
         case .erase(let erasure): try values.encode(erasure, forKey: .erase)
         case .erasedKeys(let keys): try values.encode(keys, forKey: .erasedKeys)
         case .compareBytes: try values.encode(true, forKey: .compareBytes)
+        case .rememberKeys(let milliseconds): try values.encode(milliseconds, forKey: .rememberKeys)
         case .quarantine(let entity): try values.encode(entity, forKey: .quarantine)
         case .release(let entity): try values.encode(entity, forKey: .release)
         }
@@ -322,6 +326,7 @@ extension Action {
         case .erase(let erasure): json.member("erase", erasure)
         case .erasedKeys(let keys): json.member("erasedKeys", keys)
         case .compareBytes: json.member("compareBytes", true)
+        case .rememberKeys(let milliseconds): json.member("rememberKeys", milliseconds)
         case .quarantine(let entity): json.member("quarantine", entity)
         case .release(let entity): json.member("release", entity)
         }

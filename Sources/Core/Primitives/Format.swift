@@ -12,7 +12,8 @@ public enum FormatVersion {
     /// Wire version 3 and journal schema 7: work in rows, nonces of effects, flows, forms of kinds, zones, recoveries,
     /// operators' acts and traces.
     public static let third: UInt32 = 3
-    /// Wire version 4 and journal schema 8: erasures in rows, ids compared as bytes, and retained history for new replicas.
+    /// Wire version 4 and journal schema 8: erasures in rows, ids compared as bytes, retained history for new replicas,
+    /// and idempotency keys in the order of the log, for a time that each kind chooses.
     public static let fourth: UInt32 = 4
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
@@ -27,6 +28,8 @@ public enum Limits {
     public static let payloadBytesMax = 1 << 20
     /// Bytes of an idempotency key (`Idempotency-Key`, `--request-id`).
     public static let requestKeyBytes = 1...255
+    /// The times for which a kind may remember them.
+    package static let keyWindowSeconds: ClosedRange<Int64> = 1...3_650 * 86_400
     public static let shardsPerKindMax = 4_096
     public static let groupsPerNodeMax = 10_000
     public static let nodesMax = 100

@@ -58,10 +58,12 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case diskFull = "disk-full"
     case diskStalled = "disk-stalled"
     case backlogFull = "backlog-full"
+    case keysFull = "keys-full"
     case openFiles = "open-files"
     case nodeUnreachable = "node-unreachable"
     case replicaBehind = "replica-behind"
     case diskLow = "disk-low"
+    case keysHigh = "keys-high"
     case walHeld = "wal-held"
     case certificateExpiring = "certificate-expiring"
     case clocksApart = "clocks-apart"
@@ -77,7 +79,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
 
     /// Whether requests are refused because of it.
     package var isCritical: Bool {
-        [.recoveryUnfinished, .noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .openFiles]
+        [.recoveryUnfinished, .noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .keysFull, .openFiles]
             .contains(self)
     }
 
@@ -99,6 +101,10 @@ package enum ProblemType: String, CaseIterable, Sendable {
     package var summary: String { texts.summary }
     /// What to do.
     package var advice: String { texts.advice }
+
+    private static let keysAdvice =
+        "Raise `--keys-max` if memory and disks have room, or remember keys for a shorter time with `holdfast kinds "
+        + "set`. After an upgrade, `holdfast cluster finalize` raises the default bound."
 
     private var texts: (summary: String, advice: String) {
         switch self {
@@ -132,13 +138,16 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .diskStalled:
             (
                 "disk writes are stalled",
-                "End the process that locks `journal.db`, or check the disk. If it is broken, replace the node."
+                "Check the machine's load: a node without processor time cannot write either. Otherwise end the "
+                    + "process that locks `journal.db`, or check the disk. If it is broken, replace the node."
             )
         case .backlogFull:
             (
                 "a shard refuses more timers, or more work for one receiver or handler",
                 "Repair the receiver or handler, or make room with `holdfast outbox drop`. For timers, cancel some."
             )
+        case .keysFull: ("a shard has no room for more idempotency keys, and refuses commands with new ones", Self.keysAdvice)
+        case .keysHigh: ("a shard uses half of its room for idempotency keys", Self.keysAdvice)
         case .openFiles:
             (
                 "the limit of open files is reached, and new connections wait",

@@ -261,9 +261,10 @@ extension Request {
         case .query, .history, .cluster: false
         case .shard(let question):
             switch question.topic {
+            case .code: question.keyWindow != nil
             case .settle, .erase: true
             case .activate(_, let isDryRun): !isDryRun
-            case .entities, .events, .work, .code, .traces, .erasure, .erasures, .mark: false
+            case .entities, .events, .work, .traces, .erasure, .erasures, .mark: false
             }
         }
     }

@@ -312,6 +312,7 @@ extension Request {
             return .cluster(.replica(inquiry))
         }
         guard case .shard(var question) = self else { return version < FormatVersion.third ? traced(by: nil) : self }
+        guard question.keyWindow == nil else { return nil }
         question.requestKey = nil
         if version < FormatVersion.third { question.workFilter = nil }
         return .shard(question)

@@ -13,6 +13,8 @@ public struct ShardCode: Codable, Hashable, Sendable {
     public var effects: [String]?
     /// Timers that were due before a restore and wait for an operator; nil if there are none.
     public var heldTimers: SuspendedTimers?
+    /// Nil from an older program.
+    package var keys: ShardKeys?
 
     public struct Quarantined: Codable, Hashable, Sendable {
         public var entity: String

@@ -16,6 +16,8 @@ public struct ShardQuestion: Hashable, Sendable {
     package var requestKey: [UInt8]?
     /// `.erase` is refused unless the entity is at this revision. Only sent from format floor 4 on.
     package var expectedRevision: UInt64?
+    /// Makes `.code` set the key window instead of showing it, from wire version 4 on.
+    package var keyWindow: KeyWindowChange?
 
     public enum Topic: Hashable, Sendable {
         /// Entities, as an `EntityPage`.
@@ -205,6 +207,10 @@ extension ByteWriter {
         writeShort(question.kind)
         write(question.shard)
         write(question.consistency)
+        if let change = question.keyWindow {
+            write(UInt8(15))
+            return change.write(to: &self)
+        }
         if let revision = question.expectedRevision {
             write(UInt8(14))
             write(revision)
@@ -278,6 +284,11 @@ extension ByteReader {
         let (kind, shard) = (try readShortString(), try read(UInt32.self))
         let consistency = try readConsistency()
         var tag = try read(UInt8.self)
+        if tag == 15 {
+            var question = ShardQuestion(kind: kind, shard: shard, topic: .code, consistency: consistency)
+            question.keyWindow = try KeyWindowChange(from: &self)
+            return question
+        }
         let revision = tag == 14 ? try read(UInt64.self) : nil
         if revision != nil { tag = try read() }
         let key = tag == 13 ? try readShort() : nil

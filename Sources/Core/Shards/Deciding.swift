@@ -74,7 +74,7 @@ extension ShardMachine {
             try check(command, isKnown: known != nil)
             let fingerprint = CommandFingerprint(command)
             try checkWork(of: command)
-            let earlier = try earlierAttempt(of: command, fingerprint)
+            let earlier = try earlierAttempt(of: command, fingerprint, floor: floor)
             if case .answered(let submission) = earlier { return submission }
             try checkAvailability(of: command.entity)
             let unknownKey: [UInt8]? = if case .keyUnknown(let key) = earlier { key } else { nil }
@@ -102,7 +102,7 @@ extension ShardMachine {
 
     private mutating func needs(_ entity: [UInt8], state: Bool, key: [UInt8]?) -> Submission {
         var load = load(of: entity, wantsState: state)
-        load.key = key
+        if let key { add(key, to: &load) }
         return .needs(load)
     }
 

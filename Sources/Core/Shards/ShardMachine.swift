@@ -72,6 +72,8 @@ public struct ShardMachine: Sendable {
     var lastRecord: EntryRecord?
     /// The value of `keys.forgottenThrough` when this owner last proposed an entry to make room.
     var agedFor: LogIndex?
+    /// The newest key window that this owner has proposed.
+    var proposedKeyWindow: Span?
     /// Entities whose stored state this program cannot read, and that are being rebuilt from their events.
     var rebuilding: Set<[UInt8]> = []
     /// Partly rebuilt entities: long histories are read in parts, so that other requests are not delayed.
@@ -107,8 +109,8 @@ public struct ShardMachine: Sendable {
             settings: unbounded, restored: restored.sessions.filter { $0.opened == SessionRequest.channelEpoch },
             forgottenOpened: .min)
         keys = KeyTable(
-            settings: settings, forgottenThrough: restored.keysForgottenThrough, buckets: meta.buckets,
-            newest: meta.newestKey, hasAge: meta.age != nil)
+            settings: settings, forgottenThrough: restored.keysForgottenThrough, meta,
+            index: restored.keyIndex?.take())
         work = parsed.work
         version = meta.version
         quarantines = meta.quarantines
@@ -155,7 +157,7 @@ public struct ShardMachine: Sendable {
     /// leader.
     public mutating func lostLeadership() {
         clock.lostLeadership()
-        agedFor = nil
+        (agedFor, proposedKeyWindow) = (nil, nil)
         (schedule, isWorking) = (nil, false)
         pepper = nil
         notes = []
@@ -221,13 +223,14 @@ public struct ShardMachine: Sendable {
 
 /// Records that concern the shard and no entity.
 extension ShardMachine {
-    /// A record that only advances the shard's age, if that makes room for request ids and none was requested since;
-    /// nil otherwise.
+    /// A record that only advances the shard's age, if half of the room for request ids is used, it frees some, and none
+    /// was requested since; nil otherwise.
     ///
     /// Without it, a shard that refuses all commands for lack of room would never append the entry that makes room.
     /// - Returns: the payload of an entry of type `.record`, to be appended unchanged.
     public mutating func agingRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8]? {
-        guard keys.count >= settings.keysMax,
+        clock.read(at: instant, wall: wall)
+        guard keys.count >= settings.keysMax(floor: FormatVersion.oldest) / 2,
             keys.timeUntilRoom(at: clock.reading) == .zero,
             agedFor != keys.forgottenThrough
         else { return nil }

@@ -6,8 +6,13 @@ public struct ShardSettings: Hashable, Sendable {
     public var sessionRepliesMax = 4_096
     /// Bytes of unacknowledged replies of one session. Beyond it, its requests are refused as overload.
     public var sessionReplyBytesMax = 8 << 20
-    /// With this many keys remembered, commands with new keys are refused as overload.
-    public var keysMax = 1_000_000
+    /// With this many keys remembered, commands with new keys are refused as overload. The default is 100 million; a
+    /// million while the cluster allows nodes of release 0.3, whose table of keys gets slower as it grows.
+    public var keysMax: Int {
+        get { keysMax(floor: FormatVersion.newest) }
+        set { chosenKeysMax = newValue }
+    }
+    private var chosenKeysMax: Int?
     /// With this many open messages to one kind, or effects for one handler, commands that add to them are refused.
     public var workMax = 16_384
     /// With this many open timers, commands that add to them are refused.
@@ -32,7 +37,7 @@ public struct ShardSettings: Hashable, Sendable {
         package var sessionBytesMax = 64 << 20
         /// Idempotency keys that are always remembered.
         package var keysMin = 100_000
-        /// How long each key is remembered at least, by the shard's age.
+        /// How long each key is remembered at least, by the shard's age, unless an entry sets another time.
         package var keysFor = Span.seconds(600)
         /// Keys are forgotten in buckets of this many.
         package var keysPerBucket = 4_096
@@ -41,6 +46,7 @@ public struct ShardSettings: Hashable, Sendable {
     package var memory = Memory()
     /// What a program has set through the deprecated properties.
     private var requested = Memory()
+    private var requestedKeyWindow: Span?
 
     /// Rules broken by a test; empty otherwise.
     package var broken: BrokenRules = []
@@ -49,13 +55,37 @@ public struct ShardSettings: Hashable, Sendable {
 }
 
 extension ShardSettings {
+    package func keysMax(floor: UInt32) -> Int {
+        chosenKeysMax ?? (floor >= FormatVersion.fourth ? 100_000_000 : 1_000_000)
+    }
+
+    /// How long idempotency keys of all kinds are remembered at least: 1 second to 3650 days, rounded up to seconds.
+    ///
+    /// A shard's owner sets this time for the shard, unless a longer one was set before. The shard keeps it when the
+    /// setting is removed. After an upgrade from release 0.3 it takes effect with `holdfast cluster finalize`. For one
+    /// kind, use `entities(_:shards:rememberKeysFor:)` or `holdfast kinds set`.
+    public var keysRememberedFor: Span {
+        get { requestedKeyWindow ?? Memory().keysFor }
+        set { requestedKeyWindow = newValue }
+    }
+
+    /// `keysRememberedFor` as the owners set it; nil for the default.
+    package var keyWindow: Span? {
+        guard let window = requestedKeyWindow, window != Memory().keysFor else { return nil }
+        let seconds = window.nanoseconds / 1_000_000_000 + (window.nanoseconds % 1_000_000_000 > 0 ? 1 : 0)
+        return .seconds(min(max(seconds, Limits.keyWindowSeconds.lowerBound), Limits.keyWindowSeconds.upperBound))
+    }
+
     /// Set if the program relies on keys that a shard forgets. The node starts all the same, as it did in release 0.3.
-    package var keyWindowProblem: String? {
+    package func keyWindowProblem(floor: UInt32) -> String? {
         let fixed = Memory()
-        guard requested.keysFor > fixed.keysFor || requested.keysMin > fixed.keysMin else { return nil }
-        return "the program raises keysRememberedFor or keysRememberedMin, but every shard remembers its newest "
-            + "\(fixed.keysMin) idempotency keys and those of \(fixed.keysFor.milliseconds / 1_000) seconds: a later "
-            + "retry would be applied twice. Remove the setting, and let the entity refuse late repetitions itself"
+        if floor < FormatVersion.fourth, keysRememberedFor > fixed.keysFor {
+            return "keysRememberedFor takes effect once every node is upgraded and `holdfast cluster finalize` has run. "
+                + "Until then a retry after \(fixed.keysFor.milliseconds / 1_000) seconds may be applied twice"
+        }
+        guard requested.keysMin > fixed.keysMin else { return nil }
+        return "the program raises keysRememberedMin, but beyond its newest \(fixed.keysMin) idempotency keys a shard "
+            + "remembers them by time: a later retry would be applied twice. Set keysRememberedFor instead"
     }
 
     /// The deprecated properties that the program has set in vain.
@@ -65,7 +95,6 @@ extension ShardSettings {
             ("sessionsMax", requested.sessionsMax != fixed.sessionsMax),
             ("sessionBytesMax", requested.sessionBytesMax != fixed.sessionBytesMax),
             ("keysRememberedMin", requested.keysMin != fixed.keysMin),
-            ("keysRememberedFor", requested.keysFor != fixed.keysFor),
             ("keysPerBucket", requested.keysPerBucket != fixed.keysPerBucket),
         ].filter { $0.1 }.map { $0.0 }
     }
@@ -86,12 +115,6 @@ extension ShardSettings {
     public var keysRememberedMin: Int {
         get { Memory().keysMin }
         set { requested.keysMin = newValue }
-    }
-
-    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
-    public var keysRememberedFor: Span {
-        get { Memory().keysFor }
-        set { requested.keysFor = newValue }
     }
 
     @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")

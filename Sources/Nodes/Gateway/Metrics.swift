@@ -218,6 +218,16 @@ package struct Metric: Sendable {
                 .map { Sample($0.key, .fraction($0.value)) }
         },
         Metric(
+            "holdfast_keys", .gauge, ["kind"], "Idempotency keys that the replicas here remember."
+        ) { scrape in
+            scrape.node?.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .whole($0.value.count)) }
+        },
+        Metric(
+            "holdfast_keys_ratio", .gauge, ["kind"], "Share of `keys-max` that the fullest replica here uses."
+        ) { scrape in
+            scrape.node?.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .fraction($0.value.ratio)) }
+        },
+        Metric(
             "holdfast_peers_connected", .gauge, "Other nodes connected."
         ) { $0.node?.engine.peersConnected },
         Metric(

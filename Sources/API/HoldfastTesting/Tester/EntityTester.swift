@@ -319,6 +319,7 @@ public final class EntityTester<E: Entity> {
             case .tell(let message): messages.append(SentMessage(message, from: E.kind, number: asked))
             case .perform(let order): effects.append(RequestedEffect(order, number: asked))
             case .timer(let order):
+                if order.unlessPending, armed[order.name] != nil { continue }
                 // Schedules that are never due have been refused before.
                 let scheduled = try? order.schedule?.next(after: context.now)
                 // As in a cluster, a timer that is set again with the same schedule keeps its time.
@@ -329,7 +330,7 @@ public final class EntityTester<E: Entity> {
                     order: order, due: kept ?? scheduled ?? context.now + .milliseconds(order.after))
             case .cancel(let name): armed[name] = nil
             // Only shards create the other actions.
-            case .done, .park, .retry, .drop, .lineage, .erase, .erasedKeys, .compareBytes, .quarantine, .release: break
+            case .done, .park, .retry, .drop, .lineage, .erase, .erasedKeys, .compareBytes, .rememberKeys, .quarantine, .release: break
             }
         }
     }

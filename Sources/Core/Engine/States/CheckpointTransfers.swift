@@ -153,12 +153,12 @@ struct CheckpointReceiver {
         /// Set once it is verified.
         var state: ShardCheckpoint?
         /// Rows that are already in the journal.
-        var stored = (entities: 0, keys: 0, work: 0)
+        var stored = (entities: 0, keys: 0, work: 0, tombstones: 0)
 
         /// The first and the last of the entries that are in the journal, or in a batch.
         var retained: (first: LogIndex, last: Entry)?
 
-        var hasParts: Bool { stored != (0, 0, 0) || retained != nil }
+        var hasParts: Bool { stored != (0, 0, 0, 0) || retained != nil }
 
         /// The last byte is acknowledged only once everything is stored, as the leader then makes its offer.
         var acknowledgement: Action {
@@ -214,11 +214,12 @@ struct CheckpointReceiver {
         guard transfer?.digest == digest, transfer?.stage == .storing, let state = transfer?.state else { return [] }
         let stored = transfer!.stored
         let (entities, keys) = (state.entities[stored.entities...], state.keys[stored.keys...])
-        let work = state.work[stored.work...]
-        guard entities.count + keys.count + work.count > rowsMax else {
+        let (work, tombstones) = (state.work[stored.work...], state.tombstones[stored.tombstones...])
+        guard entities.count + keys.count + work.count + tombstones.count > rowsMax else {
             transfer!.state!.entities = Array(entities)
             transfer!.state!.keys = Array(keys)
             transfer!.state!.work = Array(work)
+            transfer!.state!.tombstones = Array(tombstones)
             transfer!.stage = .stored
             return [transfer!.acknowledgement]
         }
@@ -228,10 +229,13 @@ struct CheckpointReceiver {
         part.entities = Array(entities.prefix(rowsMax))
         part.keys = Array(keys.prefix(rowsMax - part.entities.count))
         part.work = Array(work.prefix(rowsMax - part.entities.count - part.keys.count))
+        part.tombstones = Array(tombstones.prefix(rowsMax - part.entities.count - part.keys.count - part.work.count))
+        part.ordersKeys = state.ordersKeys
         let preparation: [Action] = transfer!.hasParts ? [] : [.discardParts]
         transfer!.stored.entities += part.entities.count
         transfer!.stored.keys += part.keys.count
         transfer!.stored.work += part.work.count
+        transfer!.stored.tombstones += part.tombstones.count
         return preparation + [.store(part, digest: digest), transfer!.acknowledgement]
     }
 
@@ -504,6 +508,8 @@ public struct CheckpointArrival: Sendable {
         guard isTrusted || Checksum.xxh64(bytes, seed: 0) == digest else { return nil }
         guard var state = try? ShardCheckpoint(encoded: bytes) else { return nil }
         state.parsed = try? ParsedShard(RestoredShard(state))
+        let index = RestoredKeyIndex(KeyIndex(state))
+        state.parsed?.restored.keyIndex = index
         return state
     }
 }

@@ -34,7 +34,7 @@ extension Engine {
 
     /// The version that serves the shard, or will once an entry that this leader appended is committed: no decision of
     /// other code may follow that entry.
-    private func version(activatedIn replica: Replica) -> UInt32 {
+    func version(activatedIn replica: Replica) -> UInt32 {
         guard let activated = replica.activation.last, activated.term == replica.raft.term,
             !settings.broken.contains(.decideBehindActivation)
         else { return replica.shard!.version }
@@ -88,6 +88,7 @@ extension Engine {
         if replica.isAbsent { return handOver(replica, isForVersion: true) }
         if mayServe(replica) {
             if recordsForm(replica), replica.shard!.forms.newest?.version != own { activate(replica) }
+            settleKeys(of: replica)
             beginWork(of: replica)
         } else if runsNextCode(replica, on: node), own >= version(activatedIn: replica) {
             return activate(replica)
@@ -228,18 +229,22 @@ extension Engine {
     public var isServing: Bool { isReady && unservedKinds.isEmpty }
 
     func answerVersions(_ pending: OpenRequest, _ replica: Replica) {
+        if case .shard(let question) = pending.request, let window = question.keyWindow {
+            return change(window, pending, replica)
+        }
         guard let shard = replica.shard else { return reject(pending, .notLeader) }
         var entities = quarantine[replica.group]
         for entity in shard.quarantines {
             entities[entity] = ShardMachine.quarantineMessage(String(decoding: entity, as: UTF8.self), of: replica.kind)
         }
         let sorted = entities.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        let code = ShardCode(
+        var code = ShardCode(
             version: shard.version, owner: node, running: shard.runtime.version,
             quarantined: sorted.map {
                 ShardCode.Quarantined(entity: String(decoding: $0.key, as: UTF8.self), reason: $0.value)
             },
             effects: effectHandlers, heldTimers: shard.suspendedTimers.map(SuspendedTimers.init(count:oldest:)))
+        code.keys = keys(of: replica)
         respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
     }
 

@@ -22,18 +22,19 @@ extension ShardMachine {
             index: applied, term: appliedTerm, checksum: appliedChecksum,
             forgottenOpened: sessions.forgottenOpened, keysForgottenThrough: keys.forgottenThrough, meta: [])
         // This node may learn of a new floor later than the shard's log shows it.
-        let floor = tombstones.hasRows ? max(floor, FormatVersion.fourth) : floor
+        let floor = tombstones.hasRows || keys.chosenWindow != nil ? max(floor, FormatVersion.fourth) : floor
         let erased = tombstones.store(in: &result, allowsRows: floor >= FormatVersion.fourth)
         let stored =
             settings.broken.contains(.forgetWork)
             ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.third)
         result.rest = ShardMeta(
             buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
-            version: version, forms: forms, tombstones: erased, quarantines: quarantines)
+            version: version, forms: forms, tombstones: erased, quarantines: quarantines, keyWindow: keys.chosenWindow)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let channelRows = channels.takeChanges().rows
         if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
         result.keys = keys.takeChanges()
+        result.ordersKeys = floor >= FormatVersion.fourth && !result.keys.isEmpty
         result.scrubs = scrubs
         scrubs = []
         if settings.broken.contains(.forgetSessionsAtCheckpoint) { result.sessions = [] }
@@ -180,7 +181,8 @@ struct ShardMeta: Sendable {
     var tombstones = TombstoneTable()
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<[UInt8]> = []
-
+    /// As `KeyTable.chosenWindow`.
+    var keyWindow: Span?
 }
 
 extension ShardMeta {
@@ -201,6 +203,7 @@ extension ShardMeta {
             tombstones.hasBlanks = stored.hasBlanks ?? false
             quarantines = Set((stored.quarantines ?? []).map { Array($0.utf8) })
             buckets = stored.keyBuckets
+            keyWindow = stored.keyWindow.map(Span.milliseconds)
         } catch {
             throw MalformedBytes("the checkpoint's meta value cannot be read: \(error)")
         }
@@ -213,6 +216,7 @@ extension ShardMeta {
     func json() -> [UInt8] {
         var stored = Stored(
             newestKey: newestKey, keyBuckets: buckets, age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
+        stored.keyWindow = keyWindow?.milliseconds
         if version > 1 { stored.version = version }
         if forms.newest != nil { stored.forms = forms }
         if !tombstones.isEmpty { stored.graveyard = tombstones }
@@ -255,6 +259,7 @@ extension ShardMeta {
         /// Concerns this replica only.
         var hasBlanks: Bool?
         var quarantines: [String]?
-
+        /// Milliseconds; written once an entry has set it.
+        var keyWindow: Int64?
     }
 }

@@ -8,6 +8,8 @@ public struct LoadRequest: Hashable, Sendable {
     public var wantsState: Bool
     /// The entity's idempotency key to look up as well.
     public var key: [UInt8]?
+    /// The entries that may have recorded the key, from the `KeyIndex`; nil makes the journal search for them.
+    package var keyCandidates: [LogIndex]?
     /// The newest checkpoint that the machine knows to be written. Results that arrive after a newer one are ignored,
     /// as they may be out of date.
     public var checkpoint: LogIndex

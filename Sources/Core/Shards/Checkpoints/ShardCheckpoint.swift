@@ -20,6 +20,9 @@ public struct ShardCheckpoint: Sendable {
     public var keys: [KeyRow] = []
     /// Delete the keys recorded at or before this index.
     public var keysForgottenThrough: LogIndex
+    /// Whether the journal stores `keys` in the order of the log, which needs format floor 4. They then follow all that it
+    /// has, in ascending order.
+    package var ordersKeys = false
     /// Replace the rows of these messages, timers and effects.
     package var work: [WorkItem] = []
     /// Delete those with these numbers. Not encoded, as a snapshot has none.
@@ -180,6 +183,7 @@ public struct RestoredShard: Hashable, Sendable {
     package var work: [WorkItem] = []
     /// All rows of erased entities.
     package var tombstones: [TombstoneRow] = []
+    package var keyIndex: RestoredKeyIndex?
 
     public init(
         index: LogIndex, term: Term, checksum: UInt64, sessions: [SessionRow], forgottenOpened: Int64,
@@ -219,8 +223,8 @@ package struct ParsedShard: Sendable {
 /// The encoding of a checkpoint, or of a part, for replicas that are too far behind for entries. See
 /// `docs/reference/wire-protocol.md`.
 extension ShardCheckpoint {
-    /// Format 2 adds a version to each state, format 3 the rows of work, and format 4 those of erased entities. Each is
-    /// used only if the checkpoint has those, which only happens when every member can read it.
+    /// Format 2 adds a version to each state, format 3 the rows of work, and format 4 those of erased entities and
+    /// `ordersKeys`. Each is used only if the checkpoint has those, which only happens when every member can read it.
     private static let formats: ClosedRange<UInt8> = 1...4
 
     /// Encodes states that are not JSON yet; see `EntityRow.stored()`.
@@ -228,7 +232,7 @@ extension ShardCheckpoint {
         var writer = ByteWriter(reserving: 256)
         let states = entities.map { ($0.entity, $0.stored()) }
         let format: UInt8 =
-            !tombstones.isEmpty ? 4 : !work.isEmpty ? 3 : states.contains { $0.1.version != nil } ? 2 : 1
+            !tombstones.isEmpty || ordersKeys ? 4 : !work.isEmpty ? 3 : states.contains { $0.1.version != nil } ? 2 : 1
         writer.write(format)
         writer.write(index.rawValue)
         writer.write(term.rawValue)
@@ -267,6 +271,7 @@ extension ShardCheckpoint {
             index: LogIndex(try reader.read()), term: Term(try reader.read()), checksum: try reader.read(),
             forgottenOpened: try reader.read(), keysForgottenThrough: LogIndex(try reader.read()),
             meta: try reader.readLong(limit: .max))
+        ordersKeys = format >= 4
         // Counts from outside reserve no memory: rows are read one by one.
         for _ in 0..<(try reader.read(UInt32.self)) {
             let entity = try reader.readShort()
@@ -287,6 +292,9 @@ extension ShardCheckpoint {
                     requestIDs: try reader.readLong(limit: .max)))
         }
         try reader.finish()
+        guard !ordersKeys || zip(keys, keys.dropFirst()).allSatisfy({ $0.reply.index < $1.reply.index }) else {
+            throw MalformedBytes("the checkpoint's keys are not in the order of the log")
+        }
     }
 }
 

@@ -13,7 +13,7 @@ extension ShardMachine {
     }
 
     mutating func earlierAttempt(
-        of command: CommandRequest, _ fingerprint: CommandFingerprint
+        of command: CommandRequest, _ fingerprint: CommandFingerprint, floor: UInt32
     ) throws(Failure) -> Earlier {
         switch command.request {
         case nil: .none
@@ -21,7 +21,8 @@ extension ShardMachine {
             try earlierAttempt(of: request, fingerprint, mayBegin: mayBegin(request.opened))
         case .key(let key):
             try earlierAttempt(
-                of: KeyTable.Key(entity: command.entity, key: key), fingerprint, after: command.firstSentAfter)
+                of: KeyTable.Key(entity: command.entity, key: key), fingerprint, after: command.firstSentAfter,
+                floor: floor)
         }
     }
 
@@ -83,7 +84,7 @@ extension ShardMachine {
     }
 
     private mutating func earlierAttempt(
-        of key: KeyTable.Key, _ fingerprint: CommandFingerprint, after first: LogIndex?
+        of key: KeyTable.Key, _ fingerprint: CommandFingerprint, after first: LogIndex?, floor: UInt32
     ) throws(Failure) -> Earlier {
         guard Limits.requestKeyBytes.contains(key.key.count), isUTF8(key.key) else {
             throw Failure(
@@ -100,18 +101,18 @@ extension ShardMachine {
         // A retry gets its answer also from a shard without room.
         if case .unknown = found { return .keyUnknown(key.key) }
         if let first, first < keys.forgottenThrough { throw Self.forgotten }
-        guard keys.count + proposals.keyCount < settings.keysMax else { throw tooManyKeys() }
+        guard keys.count + proposals.keyCount < settings.keysMax(floor: floor) else { throw tooManyKeys() }
         return .none
     }
 
-    /// Reports when there will be room, as the request does not wait for it.
+    /// Reports when there will be room, as the request does not wait for it. An operator may make room long before.
     private func tooManyKeys() -> Failure {
         let wait = keys.timeUntilRoom(at: clock.reading)
         return Failure(
             .overloaded,
-            "the shard remembers \(keys.count) request ids, each for \(settings.memory.keysFor.milliseconds / 1_000) s at least, and has no room for more; "
+            "the shard remembers \(keys.count) request ids, each for \(keys.window.milliseconds / 1_000) s at least, and has no room for more; "
                 + "nothing was done. Commands without a request id of their own are accepted",
-            retryAfterMilliseconds: max(50, wait.milliseconds))
+            retryAfterMilliseconds: min(max(50, wait.milliseconds), 600_000))
     }
 
     private func matching<Found>(

@@ -1,9 +1,15 @@
 extension ShardMachine {
     /// What must be loaded to know whether an idempotency key was used; nil if nothing.
-    package func loadBeforeCommand(to entity: [UInt8], key: [UInt8]) -> LoadRequest? {
+    package mutating func loadBeforeCommand(to entity: [UInt8], key: [UInt8]) -> LoadRequest? {
         guard case .unknown = keys.lookup(KeyTable.Key(entity: entity, key: key)) else { return nil }
         var load = load(of: entity, wantsState: false)
-        load.key = key
+        add(key, to: &load)
         return load
+    }
+
+    /// Adds a key to a load, with the entries that may have recorded it.
+    package mutating func add(_ key: [UInt8], to load: inout LoadRequest) {
+        load.key = key
+        load.keyCandidates = keys.candidates(for: KeyTable.Key(entity: load.entity, key: key))
     }
 }

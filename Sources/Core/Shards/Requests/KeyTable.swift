@@ -3,9 +3,9 @@ import HoldfastPrimitives
 
 /// The idempotency keys that a shard remembers.
 ///
-/// In memory are those that no written checkpoint has, and a bounded cache of looked-up ones; the rest is in the
-/// journal. Keys are forgotten by the log alone: in buckets, oldest first, once there are at least `keysMin`
-/// newer ones and the shard has aged by `keysFor` since the bucket's newest (hazard clocks). Entries of
+/// In memory are those that no written checkpoint has, a bounded cache of looked-up ones, and an index of all; the rest
+/// is in the journal. Keys are forgotten by the log alone: in buckets, oldest first, once there are at least `keysMin`
+/// newer ones and the shard has aged by `window` since the bucket's newest (hazard clocks). Entries of
 /// format 1 have no age, so their recorded times count until the first entry that has one.
 struct KeyTable: Sendable {
     /// Keys recorded at or before this index are forgotten.
@@ -19,7 +19,12 @@ struct KeyTable: Sendable {
     /// Whether `newest` is an age.
     private(set) var hasAge: Bool
 
+    /// What an entry has set; nil for the default.
+    private(set) var chosenWindow: Span?
+
     private let settings: ShardSettings
+    /// Nil if the shard was restored without one: then only the journal knows which keys are new.
+    private var index: KeyIndex?
     private var known: [Key: Known] = [:]
     /// Known keys that may be dropped, oldest first, perhaps with some that no longer qualify.
     private var droppable: Deque<Key> = []
@@ -60,13 +65,28 @@ struct KeyTable: Sendable {
         case unknown
     }
 
-    init(settings: ShardSettings, forgottenThrough: LogIndex, buckets: [Bucket], newest: Int64, hasAge: Bool) {
+    init(settings: ShardSettings, forgottenThrough: LogIndex, _ meta: ShardMeta, index: KeyIndex?) {
         self.settings = settings
         self.forgottenThrough = forgottenThrough
-        self.buckets = Deque(buckets)
-        self.newest = newest
-        self.hasAge = hasAge
-        count = buckets.reduce(0) { $0 + $1.count }
+        (buckets, newest, hasAge) = (Deque(meta.buckets), meta.newestKey, meta.age != nil)
+        chosenWindow = meta.keyWindow
+        count = meta.buckets.reduce(0) { $0 + $1.count }
+        self.index = count == 0 ? KeyIndex(forgottenThrough: forgottenThrough) : index
+    }
+
+    /// How long each key is remembered at least.
+    var window: Span { chosenWindow ?? settings.memory.keysFor }
+
+    /// A longer window does not bring back what is forgotten.
+    mutating func choose(window: Span) {
+        chosenWindow = window
+        forget()
+    }
+
+    /// The entries that may have recorded the key, beside those that the journal finds by itself; nil for any.
+    @inline(__always)
+    func candidates(for key: Key) -> [LogIndex]? {
+        index?.candidates(for: KeyIndex.hash(entity: key.entity, key: key.key))
     }
 
     func lookup(_ key: Key) -> Lookup {
@@ -76,13 +96,16 @@ struct KeyTable: Sendable {
         }
         // The oldest keys are forgotten first, so unsaved ones are the last: if no others are remembered, the journal
         // has none.
-        return count <= unsaved.count + saving.count ? .absent : .unknown
+        if count <= unsaved.count + saving.count { return .absent }
+        guard index?.unlistedThrough ?? .zero <= forgottenThrough else { return .unknown }
+        return candidates(for: key)?.isEmpty == true ? .absent : .unknown
     }
 
     /// Records the reply to the command under `key`, committed at `reply.index`.
     mutating func record(_ key: Key, _ reply: StoredReply, recordedAt: WallTime) {
         known[key] = Known(reply: reply, isSaved: false)
         unsaved.append(KeyRow(entity: key.entity, key: key.key, recordedAt: recordedAt, reply: reply))
+        index?.insert(KeyIndex.hash(entity: key.entity, key: key.key), at: reply.index)
         countKey(at: reply.index, recordedAt: recordedAt)
     }
 
@@ -125,24 +148,23 @@ struct KeyTable: Sendable {
             count -= first.count
             forgottenThrough = first.through
         }
+        index?.forget(through: forgottenThrough, remaining: count)
     }
 
     private func isForgettable(_ bucket: Bucket, at time: Int64) -> Bool {
         guard buckets.count > 1, count - bucket.count >= settings.memory.keysMin else { return false }
         // Recorded times come from other nodes' clocks, so the subtraction may overflow.
         let (age, isOverflow) = time.subtractingReportingOverflow(bucket.newest)
-        return isOverflow || age >= settings.memory.keysFor.milliseconds
+        return isOverflow || age >= window.milliseconds
     }
 
     /// How long until the oldest keys are forgotten, if the shard reaches `age` now; zero if only an entry is missing.
     func timeUntilRoom(at age: ShardAge) -> Span {
         guard hasAge, let first = buckets.first, buckets.count > 1, count - first.count >= settings.memory.keysMin
         else {
-            return settings.memory.keysFor
+            return window
         }
-        return max(
-            .zero,
-            settings.memory.keysFor + .milliseconds(-(age - ShardAge(milliseconds: first.newest)).milliseconds))
+        return max(.zero, window + .milliseconds(-(age - ShardAge(milliseconds: first.newest)).milliseconds))
     }
 
     /// The journal's answer: its row for `key`, or that it has none.

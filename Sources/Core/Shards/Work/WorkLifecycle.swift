@@ -320,6 +320,7 @@ extension ShardMachine {
             switch action {
             case .erase(let erasure): applyErasure(erasure, at: applied.next)
             case .erasedKeys(let keys): tombstones.add(keys)
+            case .rememberKeys(let milliseconds): applyKeyWindow(milliseconds: milliseconds)
             case .drop(let id), .retry(let id): settling[id] = nil
             // An earlier entry may have dropped the item, so that it does not end here.
             case .done(let numbers) where !completing.isEmpty: completing.subtract(numbers)

@@ -380,7 +380,7 @@ struct WorkTable: Sendable {
             case .lineage(let hash):
                 clusterHash = hash
                 next &+= 1 << 32
-            case .erase, .erasedKeys, .quarantine, .release, .compareBytes: break
+            case .erase, .erasedKeys, .quarantine, .release, .compareBytes, .rememberKeys: break
             }
         }
     }

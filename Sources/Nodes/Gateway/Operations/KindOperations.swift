@@ -4,11 +4,11 @@ package import HoldfastEntities
 internal import HoldfastJSON
 package import HoldfastNode
 package import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 internal import HoldfastShards
 
 extension HTTPOperation {
-    /// The versions of the kinds' code, and rebuilding states with it.
+    /// The kinds' settings, the versions of their code, and rebuilding states with it.
     static let kinds: [HTTPOperation] = [
         HTTPOperation(
             .get, "/v1/kinds", id: "kinds", "Show which code versions run and serve where",
@@ -17,6 +17,10 @@ extension HTTPOperation {
             .post, "/v1/kinds/activate", id: "activateKind", "Activate a code version before most nodes run it",
             role: .operate, body: .required(.record(["kind": .name, "version": .integer(in: 1...Int64(UInt32.max))])),
             handler: activate),
+        HTTPOperation(
+            .post, "/v1/kinds/set", id: "setKind", "Set how long a kind remembers idempotency keys", role: .operate,
+            body: .required(.record(["kind": .name, "rememberKeysSeconds": .integer(in: Limits.keyWindowSeconds)])),
+            handler: setKind),
         HTTPOperation(
             .post, "/v1/entity/rebuild", id: "rebuildEntity", "Rebuild one or all states of a kind from events",
             role: .operate, body: rebuildBody, handler: rebuild),
@@ -44,6 +48,20 @@ private func activate(_ request: APIRequest) async throws -> Answer {
     let body = try await request.body(as: ActivationDocument.self)
     try await request.activate(body.kind, version: body.version)
     return Answer(json: body)
+}
+
+private func setKind(_ request: APIRequest) async throws -> Answer {
+    let body = try await request.body(as: KindSettingsDocument.self)
+    try await request.set(body)
+    return Answer(json: body)
+}
+
+extension ClusterOperator {
+    package func set(_ settings: KindSettingsDocument) async throws {
+        let change = try KeyWindowChange(seconds: settings.rememberKeysSeconds, keepsLonger: false)
+        try await cluster.changeKeyWindow(of: settings.kind, change, timeout: timeout)
+        await audit("set", "\(settings.kind) to remember keys for \(change.seconds) s")
+    }
 }
 
 private func rebuild(_ request: APIRequest) async throws -> Answer {
@@ -79,6 +97,8 @@ package struct KindDocument: Encodable, Sendable {
         /// Why no node serves the shard.
         package var problem: String?
         package var quarantined: [Quarantined]
+        /// Missing without an owner, and if that runs release 0.3.
+        package var keys: ShardKeys?
     }
 
     package struct Quarantined: Encodable, Sendable {
@@ -115,7 +135,7 @@ extension KindDocument.ShardVersion {
         quarantined = []
         switch answer {
         case .success(let code):
-            (version, owner) = (code.version, code.owner)
+            (version, owner, keys) = (code.version, code.owner, code.keys)
             quarantined = code.quarantined.map { KindDocument.Quarantined(id: $0.entity, reason: $0.reason) }
             if code.running != code.version { problem = "its owner runs version \(code.running)" }
         case .failure(let failure): problem = failure.message
@@ -129,6 +149,16 @@ package struct ActivationDocument: Codable, Sendable {
     package var version: UInt32
 
     package init(kind: String, version: UInt32) { (self.kind, self.version) = (kind, version) }
+}
+
+/// The settings of a kind, as HTTP takes them and `--json` shows them.
+package struct KindSettingsDocument: Codable, Sendable {
+    package var kind: String
+    package var rememberKeysSeconds: Int64
+
+    package init(kind: String, rememberKeysSeconds: Int64) {
+        (self.kind, self.rememberKeysSeconds) = (kind, rememberKeysSeconds)
+    }
 }
 
 /// The result of rebuilding states from their events, as HTTP and `--json` show it.

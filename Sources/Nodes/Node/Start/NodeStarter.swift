@@ -56,7 +56,6 @@ struct NodeStarter: Sendable {
         } catch {
             throw NodeError(error.code, error.message)
         }
-        if let problem = configuration.engine.shard.keyWindowProblem { configuration.logger.error("\(problem)") }
         for name in configuration.engine.shard.ignored {
             configuration.logger.warning(
                 "a setting has no effect, as it is the same in every cluster: remove it",
@@ -98,6 +97,11 @@ struct NodeStarter: Sendable {
             limits: Watchdog.Limits(processor: configuration.executionTimeout), logger: configuration.logger)
         let core = try await loop.submit {
             let engine = makeEngine(membership, recovery, runtimes, watchdog, address: try NodeAddress(advertised))
+            // A node that founds a cluster or joins one knows no floor yet.
+            let floor = engine.directory?.isFounded == true ? engine.formatFloor : FormatVersion.newest
+            if let problem = configuration.engine.shard.keyWindowProblem(floor: floor) {
+                configuration.logger.error("\(problem)")
+            }
             let core = NodeLoop(
                 loop: loop, engine: engine, journal: journal, logger: configuration.logger, watchdog: watchdog,
                 ready: ready, ended: ended)

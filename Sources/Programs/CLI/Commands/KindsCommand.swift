@@ -2,18 +2,20 @@ import ArgumentParser
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastNode
+import HoldfastPrimitives
+import HoldfastProtocol
 
 struct KindsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kinds",
-        abstract: "Show and activate versions of entity kinds.",
-        subcommands: [KindsList.self, KindsActivate.self], defaultSubcommand: KindsList.self)
+        abstract: "Show and change entity kinds: their versions, and how long they remember keys.",
+        subcommands: [KindsList.self, KindsSet.self, KindsActivate.self], defaultSubcommand: KindsList.self)
 }
 
 struct KindsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "Show each kind's version on every node and shard.",
+        abstract: "Show each kind's version on every node and shard, and its idempotency keys.",
         discussion: """
             The old version serves a shard until a majority of the shard's nodes run a newer one. Entities that the \
             running code cannot read are quarantined; they are listed with the reason after their first use.
@@ -28,12 +30,13 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
             try await KindDocument.all(of: $0, own: own, timeout: cluster.limit)
         }
         guard !output.json else { return kinds.forEach { StandardOutput.json($0) } }
-        var table = TextTable(("KIND", .left), ("THIS PROGRAM", .left), ("MEMBERS", .left), ("SHARDS", .left))
+        var table = TextTable(("KIND", .left), ("THIS PROGRAM", .left), ("MEMBERS", .left), ("SHARDS", .left), ("KEYS", .left))
         for kind in kinds {
             table.add(
                 kind.kind, kind.program.map { "\($0)" } ?? "-",
                 Self.groups(kind.members.map { ($0.version, "\($0.node)") }),
-                Self.groups(kind.shards.map { ($0.version ?? 0, String($0.shard.dropFirst(kind.kind.count + 1))) }))
+                Self.groups(kind.shards.map { ($0.version ?? 0, String($0.shard.dropFirst(kind.kind.count + 1))) }),
+                Self.keys(kind.shards.compactMap(\.keys)))
         }
         table.print()
         for member in kinds.flatMap(\.members) {
@@ -48,6 +51,13 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
         }
     }
 
+    /// `1200 for 35d`; `for 10m to 35d` after a change that did not reach all shards.
+    private static func keys(_ shards: [ShardKeys]) -> String {
+        let windows = Set(shards.map(\.rememberSeconds)).sorted().map { Period(seconds: $0).description }
+        guard let shortest = windows.first, let longest = windows.last else { return "-" }
+        return "\(shards.reduce(0) { $0 &+ $1.count }) for \(shortest)" + (windows.count > 1 ? " to \(longest)" : "")
+    }
+
     /// `2 on 1 3, 1 on 2`: the newest version first.
     private static func groups(_ found: [(version: UInt32, name: String)]) -> String {
         let versions = Set(found.map(\.version)).sorted(by: >)
@@ -58,6 +68,39 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
     }
 
     private static func name(_ version: UInt32) -> String { version == 0 ? "unknown" : "\(version)" }
+}
+
+struct KindsSet: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set",
+        abstract: "Set how long a kind remembers idempotency keys.",
+        discussion: """
+            A command that is sent again under its key within this time gets its first answer, and is not applied twice. \
+            The default is 10m; each shard also keeps its newest 100,000 keys. A longer time does not bring back \
+            forgotten keys, and a shorter one forgets older keys at once.
+            """)
+
+    @Argument(help: "The kind, as in counter.")
+    var kind: String
+
+    @Option(help: ArgumentHelp("How long, as in 90s, 10m, 2h or 35d; at most 3650d.", valueName: "time"), transform: window)
+    var rememberKeys: Period
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    private static func window(_ text: String) throws -> Period {
+        guard let period = Period(text), Limits.keyWindowSeconds.contains(period.seconds) else {
+            throw ValidationError("it must be a whole number with a unit, from 1s to 3650d: 90s, 10m, 2h or 35d.")
+        }
+        return period
+    }
+
+    func run() async throws {
+        let settings = KindSettingsDocument(kind: kind, rememberKeysSeconds: rememberKeys.seconds)
+        try await cluster.act { try await $0.set(settings) }
+        if output.json { StandardOutput.json(settings) }
+    }
 }
 
 struct KindsActivate: AsyncParsableCommand {

@@ -72,31 +72,46 @@ struct Seconds: ExpressibleByArgument, Hashable, Sendable {
     var defaultValueDescription: String { value == value.rounded() ? "\(Int(value))" : "\(value)" }
 }
 
+/// A length of time on the command line: `90s`, `10m`, `2h`, `3d`.
+struct Period: Hashable, CustomStringConvertible {
+    let seconds: Int64
+
+    private static let units: [(letter: Character, seconds: Int64)] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)]
+    /// A century: longer times are probably typing errors.
+    private static let secondsMax: Int64 = 3_155_760_000
+
+    init(seconds: Int64) { self.seconds = seconds }
+
+    init?(_ text: String) {
+        let digits = text.dropLast()
+        guard let unit = Self.units.first(where: { $0.letter == text.last })?.seconds,
+            digits.utf8.allSatisfy({ (0x30...0x39).contains($0) }), let count = Int64(digits),
+            count <= Self.secondsMax / unit
+        else { return nil }
+        seconds = count * unit
+    }
+
+    /// In the largest unit that needs no fraction.
+    var description: String {
+        Self.units.first { seconds % $0.seconds == 0 }.map { "\(seconds / $0.seconds)\($0.letter)" } ?? ""
+    }
+}
+
 /// A time on the command line: ISO 8601, or how long ago: `90s`, `10m`, `2h`, `3d`.
 struct PastMoment: Hashable {
     let time: WallTime
-
-    private static let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
-    /// A century: longer times are probably typing errors.
-    private static let secondsMax: Int64 = 3_155_760_000
 
     init(_ text: String, now: Date) throws(ValidationError) {
         if let time = WallTime(iso8601: text) {
             self.time = time
             return
         }
-        guard let unit = text.last.flatMap({ Self.units[$0] }), let count = Self.digits(text.dropLast()),
-            (0...Self.secondsMax / unit).contains(count)
-        else {
+        guard let ago = Period(text) else {
             throw ValidationError(
                 "it must be an ISO 8601 time in UTC (2026-03-01T12:00:00Z or 2026-03-01T12:00:00.123Z), or how "
                     + "long ago it was: 90s, 10m, 2h or 3d.")
         }
-        time = WallTime(milliseconds: Int64((now.timeIntervalSince1970 * 1_000).rounded()) - count * unit * 1_000)
-    }
-
-    private static func digits(_ text: Substring) -> Int64? {
-        text.utf8.allSatisfy { (0x30...0x39).contains($0) } ? Int64(text) : nil
+        time = WallTime(milliseconds: Int64((now.timeIntervalSince1970 * 1_000).rounded()) - ago.seconds * 1_000)
     }
 }
 

@@ -17,7 +17,7 @@ struct NodeSettings {
     var startTimeoutSeconds, joinTimeoutSeconds, handOverTimeoutSeconds, downAfterSeconds, replaceAfterSeconds: Int?
     var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
     var logLevelName, zone, preferredZone: String?
-    var copyBytesPerSecond, entityMemoryBytes, stateBytesMax: Int?
+    var copyBytesPerSecond, entityMemoryBytes, stateBytesMax, keysMax: Int?
 
     var logLevel: Logger.Level? { logLevelName.flatMap { Logger.Level(rawValue: $0) } }
 

@@ -137,6 +137,9 @@ extension Setting {
             sets: \.node.engine.shard.stateBytesMax,
             "Commands that grow a state's JSON beyond this fail; the value of the shard's owner counts."),
         Setting(
+            "keys-max", \.keysMax, .number(1 << 18...1 << 32), "n", sets: \.node.engine.shard.keysMax,
+            "The most idempotency keys that a shard remembers; further ones get 503. The owner's value counts."),
+        Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
             defaultText: Logger.Level.info.rawValue, "The lowest level that is logged."),
         Setting(

@@ -36,7 +36,10 @@ extension JournalFile {
             try forget(name, scrub, replica)
             var rest = UnfinishedScrub(of: name, in: replica, pepper: scrub.pepper, before: before)
             repeat { try overwriteSlice(of: &rest, in: group) } while rest.before > group.first && !keepsScrubs
-            guard rest.before > group.first else { continue }
+            if keepsScrubs { rest.keysBefore = scrub.index.next }
+            // A checkpoint may have many erasures.
+            try eraseKeys(of: &rest, budget: options.scrubRowsMax / 32)
+            guard rest.isLeft(in: group) else { continue }
             try rest.write(connection)
             hasScrubs = true
         }
@@ -60,8 +63,11 @@ extension JournalFile {
             let all = try UnfinishedScrub.all(try connection.prepare(UnfinishedScrub.select))
             if var scrub = all.first {
                 let group = replicas.values.first { $0.replica == scrub.replica }
-                if let group { try overwriteSlice(of: &scrub, in: group) }
-                if let group, scrub.before > group.first { return try scrub.write(connection) }
+                if let group {
+                    try overwriteSlice(of: &scrub, in: group)
+                    try eraseKeys(of: &scrub, budget: options.scrubRowsMax)
+                    if scrub.isLeft(in: group) { return try scrub.write(connection) }
+                }
                 try scrub.delete(connection)
             }
             hasScrubs = all.count > 1
@@ -113,10 +119,10 @@ extension JournalFile {
         .run([.text(name), .unsigned(scrub.index.rawValue)])
     }
 
-    /// Scans all of the replica's states and request keys.
+    /// Scans all of the replica's states, and its request keys if the entity has no state.
     private func names(of scrub: Scrub, _ replica: Int64) throws(JournalError) -> Set<[UInt8]> {
         var names: Set<[UInt8]> = []
-        for table in ["entities", "request_keys"] {
+        for table in ["entities", "request_keys", "key_answers"] where names.isEmpty {
             let row = try connection.prepare("SELECT DISTINCT entity FROM \(table) WHERE replica = \(replica)")
             while try row.step() {
                 let name = row.bytes(0)
@@ -145,16 +151,17 @@ extension JournalFile {
     }
 }
 
-/// A row of `scrubs`: an erased entity whose entries before an index are still to be overwritten.
+/// A row of `scrubs`: an erased entity whose entries before an index are still to be overwritten, or its keys deleted.
 struct UnfinishedScrub {
     static let select =
-        "SELECT replica, entity, pepper_high, pepper_low, segment_hash, before_index, checksum FROM scrubs"
+        "SELECT replica, entity, pepper_high, pepper_low, segment_hash, before_index, keys_before, checksum FROM scrubs"
 
     let replica: Int64
     private let entity: UInt64
     private let pepper: UniqueID
     let segmentHash: UInt32
     var before: LogIndex
+    var keysBefore = LogIndex.zero
 
     init(of name: [UInt8], in replica: Int64, pepper: UniqueID, before: LogIndex) {
         (self.replica, self.pepper, self.before) = (replica, pepper, before)
@@ -166,7 +173,8 @@ struct UnfinishedScrub {
         (replica, entity) = (row.integer(0), row.unsigned(1))
         pepper = UniqueID(high: row.unsigned(2), low: row.unsigned(3))
         (segmentHash, before) = (UInt32(truncatingIfNeeded: row.integer(4)), LogIndex(row.unsigned(5)))
-        guard row.unsigned(6) == RowChecksum.of("scrubs", columns) else {
+        keysBefore = LogIndex(row.unsigned(6))
+        guard row.unsigned(7) == RowChecksum.of("scrubs", columns) else {
             throw .corrupt(row.path, "the checksum of a row of replica \(replica) in table `scrubs` is wrong")
         }
     }
@@ -179,18 +187,20 @@ struct UnfinishedScrub {
         return all
     }
 
+    func isLeft(in group: StoredGroup) -> Bool { before > group.first || keysBefore > .zero }
+
     func isOf(_ name: [UInt8]) -> Bool { !name.isEmpty && Erasure.hash(name, pepper) == entity }
 
     private var columns: [SQLValue] {
         [
             .integer(replica), .unsigned(entity), .unsigned(pepper.high), .unsigned(pepper.low),
-            .integer(Int64(segmentHash)), .unsigned(before.rawValue),
+            .integer(Int64(segmentHash)), .unsigned(before.rawValue), .unsigned(keysBefore.rawValue),
         ]
     }
 
     /// A later erasure of the same id covers all that is left of an earlier one.
     func write(_ connection: Connection) throws(JournalError) {
-        try connection.prepare("INSERT OR REPLACE INTO scrubs VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")
+        try connection.prepare("INSERT OR REPLACE INTO scrubs VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)")
             .run(columns + [.unsigned(RowChecksum.of("scrubs", columns))])
     }
 

@@ -284,15 +284,18 @@ extension JournalFile {
             try statements.deleteSession.run([.integer(replica), .unsigned(client)])
         }
         for row in state.sessions { try StateRows.write(row, replica, with: statements.replaceSession) }
-        for row in state.keys { try StateRows.write(row, replica, with: statements.replaceKey) }
-        try statements.deleteKeys.run([.integer(replica), .unsigned(state.keysForgottenThrough.rawValue)])
-        let needed = !state.tombstones.isEmpty ? Migrations.erasureRows : !state.work.isEmpty ? Migrations.workRows : 0
-        if version < needed {
-            try raiseVersion(to: needed)
-            try JournalSchema.updateViews(connection)
-        }
+        try writeKeys(of: state, replica)
+        try requireVersion(
+            !state.tombstones.isEmpty ? Migrations.erasureRows : !state.work.isEmpty ? Migrations.workRows : 0)
         for row in state.tombstones { try StateRows.write(row, replica, with: statements.replaceErasure) }
         for id in state.workRemoved { try statements.deleteWork.run([.integer(replica), .unsigned(id)]) }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
+    }
+
+    /// Keeps older programs out of the file, as it gets rows that they would ignore.
+    func requireVersion(_ needed: Int) throws(JournalError) {
+        guard version < needed else { return }
+        try raiseVersion(to: needed)
+        try JournalSchema.updateViews(connection)
     }
 }

@@ -135,13 +135,13 @@ extension JournalFile {
     public func reclaim() throws(JournalError) -> Bool {
         try requireHealthy()
         if try continueScrubs() { return true }
-        guard hasDiscards else { return false }
+        guard hasDiscards else { return try reclaimKeys() }
         // Erased data does not wait for the next flush of positions.
         if discardsHaveErasedData { unlisted.removeAll() }
         guard let (replica, before) = try nextDiscard() else {
             hasDiscards = false
             if discardsHaveErasedData { (walHasErasedData, discardsHaveErasedData) = (true, false) }
-            return false
+            return !forgottenKeys.isEmpty
         }
         try transaction { () throws(JournalError) in
             var result = try reclaimEntries(replica, before: before)
@@ -192,6 +192,9 @@ extension JournalFile {
     }
 
     private func reclaimState(_ replica: Int64) throws(JournalError) -> ReclaimResult {
+        guard try deleteKeys(of: replica, through: Self.wholeReplica, about: Self.reclaimRowsMax) else {
+            return .deleted
+        }
         for (table, key) in [
             ("entities", "entity"), ("sessions", "client"), ("request_keys", "log_index"), ("work", "id"),
             ("erasures", "entity"),

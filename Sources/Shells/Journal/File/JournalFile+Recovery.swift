@@ -10,7 +10,8 @@ extension JournalFile {
     /// Entity states and request keys are loaded later. Call it once, before the first write.
     ///
     /// - Throws: `.corrupt` if the rows are inconsistent. Nothing is skipped or repaired.
-    /// - Complexity: the rows since the last flush of positions, the entries after the checkpoints, sessions and work.
+    /// - Complexity: the rows since the last flush of positions, the entries after the checkpoints, sessions, work,
+    ///   and the hashes of keys.
     public func recover() throws(JournalError) -> Recovery {
         precondition(!hasRecovered, "the journal is recovered twice")
         var recovering = Recovering()
@@ -118,6 +119,10 @@ extension JournalFile {
             group.checkpoint = checkpoint
             group.shard = checkpoint.restored
             (group.shard.work, group.shard.tombstones) = try StateRows.resident(of: number, checkpoint, connection)
+            if checkpoint.point.index > .zero {
+                group.shard.keyIndex = RestoredKeyIndex(
+                    try keyIndex(of: number, forgottenThrough: checkpoint.keysForgottenThrough))
+            }
             group.replica.base = LogPoint(checkpoint.point)
             group.replica.descriptor.configuration = checkpoint.point.configuration
             found += 1

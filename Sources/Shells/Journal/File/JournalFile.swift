@@ -62,6 +62,8 @@ public final class JournalFile {
     var discardsHaveErasedData: Bool
     /// Whether the table `scrubs` may have rows.
     var hasScrubs: Bool
+    /// Replicas whose forgotten keys, through this entry, are not all deleted yet.
+    var forgottenKeys: [Int64: LogIndex] = [:]
     var wipeTriedAt: Int64 = 0
     /// As in `WipeState`.
     var (isWipeBlocked, wipeCount) = (false, UInt64(0))

@@ -231,10 +231,7 @@ extension JournalReader {
                 return ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: .zero)
             }
             // Keys outlive their entries, whether those are trimmed or not listed.
-            var (entries, keys): ([LogIndex], [[UInt8]]) = ([], [])
-            let key = try connection.prepare(
-                "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1", [.text(entity)])
-            while try key.step() { keys.append(key.bytes(0)) }
+            var (entries, keys): ([LogIndex], [[UInt8]]) = ([], try self.keys(of: entity, replica))
             let checkpoint = try checkpointRow(replica).point.index
             let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
             let isComplete = try log.forEachRecord(

@@ -8,7 +8,7 @@ public import HoldfastShards
 extension JournalReader {
     /// Entity states and request keys as of the group's newest checkpoint, one result per request.
     ///
-    /// Keys that have left the checkpoint's window count as absent, even if their rows are not deleted yet.
+    /// A key that has left the checkpoint's window may be found until its row is deleted.
     public func load(_ id: GroupID, _ requests: [LoadRequest]) throws(JournalError) -> [LoadResult] {
         var results = try reading { () throws(JournalError) in
             guard let replica = try group(id)?.replica else { return requests.map { _ in LoadResult() } }
@@ -17,7 +17,9 @@ extension JournalReader {
             for request in requests {
                 var result = LoadResult()
                 if request.wantsState { result.state = try entity(replica, request.entity)?.stored() }
-                if let key = request.key { result.key = try self.key(replica, request.entity, key)?.reply }
+                if let key = request.key {
+                    result.key = try self.key(key, of: request.entity, among: request.keyCandidates, replica)?.reply
+                }
                 results.append(result)
             }
             return results
@@ -84,16 +86,6 @@ extension JournalReader {
         return try StateRows.entity(row, replica, path: path)
     }
 
-    private func key(_ replica: Int64, _ entity: [UInt8], _ key: [UInt8]) throws(JournalError) -> KeyRow? {
-        let row = statements.key
-        row.bind(1, replica)
-        row.bindText(2, copying: entity)
-        row.bindText(3, copying: key)
-        guard try row.step() else { return nil }
-        defer { row.reset() }
-        return try StateRows.key(row, replica)
-    }
-
     /// The group's complete state as of its newest checkpoint; nil if there is no such group or checkpoint.
     public func checkpoint(of id: GroupID) throws(JournalError) -> WholeCheckpoint? {
         try reading { () throws(JournalError) in
@@ -110,9 +102,7 @@ extension JournalReader {
             let session = try connection.prepare(
                 "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
             while try session.step() { state.sessions.append(try StateRows.session(session)) }
-            let key = try connection.prepare(
-                "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
-            while try key.step() { state.keys.append(try StateRows.key(key, replica)) }
+            try addKeys(to: &state, replica)
             (state.work, state.tombstones) = try StateRows.resident(of: replica, found, connection)
             return WholeCheckpoint(point: found.point, state: state)
         }

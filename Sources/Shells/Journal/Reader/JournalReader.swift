@@ -226,8 +226,9 @@ struct ReaderStatements {
     let checksum: Statement
     let entity: Statement
     let key: Statement
-    /// Nil for a file that no program with that table has opened.
+    /// Both are nil for a file that no program with their tables has opened.
     let scrubs: Statement?
+    let keyAnswer: Statement?
 
     /// The schema version.
     let version: Int
@@ -246,6 +247,8 @@ struct ReaderStatements {
         key = try connection.prepare(
             "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = ?1 AND entity = ?2 AND request_key = ?3")
         scrubs = try connection.hasColumn("entity", in: "scrubs") ? try connection.prepare(UnfinishedScrub.select) : nil
+        let answer = "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = ?1 AND log_index = ?2"
+        keyAnswer = try connection.hasColumn("entity", in: "key_answers") ? try connection.prepare(answer) : nil
     }
 }
 

@@ -9,8 +9,8 @@ import HoldfastShards
     import Glibc
 #endif
 
-/// Rows of `entities`, `sessions`, `request_keys`, `work` and `erasures`: a replica's state as of its checkpoint. Each
-/// has a checksum.
+/// Rows of `entities`, `sessions`, `request_keys`, `key_answers`, `work` and `erasures`: a replica's state as of its
+/// checkpoint. Each has a checksum.
 ///
 /// Entities and request keys are bound without an array of `SQLValue`, as a checkpoint may have one row per command.
 enum StateRows {
@@ -246,10 +246,9 @@ enum StateRows {
 
     // MARK: Request keys
 
-    static let replaceKey = """
-        INSERT OR REPLACE INTO request_keys (replica, entity, request_key, recorded_at, log_index, term, revision, fingerprint,
-        reply, refusal, checksum) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)
-        """
+    static let replaceKey = "INSERT OR REPLACE INTO request_keys \(keyValues)"
+    static let insertKeyAnswer = "INSERT INTO key_answers \(keyValues)"
+    private static let keyValues = "(replica, \(keyColumns)) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)"
     static let keyColumns = """
         entity, request_key, recorded_at, log_index, term, revision, fingerprint, reply, refusal, checksum
         """

@@ -1,0 +1,185 @@
+package import HoldfastPrimitives
+
+/// Maps the hashes of a shard's idempotency keys to the entries that recorded them, in 9 to 10 bytes a key.
+///
+/// It never misses a key, so a new one needs no read. It keeps 34 bits of each hash, so a match must be confirmed by the
+/// key's row.
+package struct KeyIndex: Sendable {
+    /// The journal may have keys up to this entry that are not listed here: those in the table of release 0.3.
+    package var unlistedThrough = LogIndex.zero
+    /// Including forgotten keys, which leave when their part is rebuilt.
+    private(set) var count = 0
+
+    /// Empty until the first key. One part is rebuilt at a time, which keeps the pauses short.
+    private var parts: [Part] = []
+    private var remembered: Remembered
+    private var nextToShrink = 0
+
+    private static let partBits: UInt64 = 6
+    private static let partCount = 1 << Int(partBits)
+    /// A slot has the low bits of a log index, and above them bits of the hash. 0 is an empty slot.
+    private static let indexBits: UInt64 = 36
+    private static let indexMask: UInt64 = 1 << indexBits - 1
+    /// Secret, so that callers cannot choose keys that crowd into a few slots.
+    private static let multiplier = UInt64.random(in: .min ... .max) | 1
+
+    /// Part of the journal's format: never change it.
+    package static func hash(entity: [UInt8], key: [UInt8]) -> UInt64 { SipHash.hash(SipHash.hash(0, entity), key) }
+
+    /// - Parameter expected: the number of keys that are about to be inserted.
+    package init(forgottenThrough: LogIndex, expected: Int = 0) {
+        remembered = Remembered(first: forgottenThrough.rawValue &+ 1)
+        guard expected > 0 else { return }
+        parts = (0..<Self.partCount).map { _ in Part(slots: Part.slots(for: expected / Self.partCount)) }
+    }
+
+    /// The index of a whole checkpoint's keys.
+    package init(_ state: ShardCheckpoint) {
+        self.init(forgottenThrough: state.keysForgottenThrough, expected: state.keys.count)
+        for row in state.keys { insert(Self.hash(entity: row.entity, key: row.key), at: row.reply.index) }
+    }
+
+    package var memoryBytes: Int { parts.reduce(0) { $0 + 8 * $1.slots } }
+
+    package mutating func insert(_ hash: UInt64, at index: LogIndex) {
+        guard index.rawValue >= remembered.first else { return }
+        if parts.isEmpty { parts = Array(repeating: Part(slots: 0), count: Self.partCount) }
+        remembered.last = max(remembered.last, index.rawValue)
+        let (part, tag) = Self.place(of: hash)
+        if parts[part].isFull { rebuild(part) }
+        parts[part].insert(tag | index.rawValue & Self.indexMask)
+        count += 1
+    }
+
+    /// The entries that may have recorded a key with this hash, and are not forgotten; ascending.
+    package func candidates(for hash: UInt64) -> [LogIndex] {
+        guard !parts.isEmpty else { return [] }
+        let (part, tag) = Self.place(of: hash)
+        var found: [LogIndex] = []
+        parts[part].forEach(tagged: tag) { slot in
+            let indexes = stride(from: remembered.oldest(matching: slot), through: remembered.last, by: 1 << 36)
+            found += indexes.map { LogIndex($0) }
+        }
+        return found.count > 1 ? found.sorted() : found
+    }
+
+    /// Frees a little memory with each call if most keys are forgotten.
+    /// - Parameter remaining: at least the number of keys after `last`.
+    @inline(__always)
+    mutating func forget(through last: LogIndex, remaining: Int) {
+        remembered.first = last.rawValue &+ 1
+        guard count / 2 > remaining, remembered.last < remembered.first &+ Self.indexMask else { return }
+        rebuild(nextToShrink)
+        nextToShrink = (nextToShrink + 1) % Self.partCount
+    }
+
+    private mutating func rebuild(_ part: Int) {
+        count -= parts[part].count
+        parts[part].rebuild(keeping: remembered)
+        count += parts[part].count
+    }
+
+    @inline(__always)
+    private static func place(of hash: UInt64) -> (part: Int, tag: UInt64) {
+        let mixed = hash &* multiplier
+        return (Int(mixed >> (64 - partBits)), max(mixed << partBits & ~indexMask, 1 << indexBits))
+    }
+
+    /// The indexes of the entries whose keys are remembered.
+    private struct Remembered {
+        var first: UInt64
+        var last: UInt64 = 0
+
+        /// The first index from `first` on that has the slot's low bits.
+        func oldest(matching slot: UInt64) -> UInt64 { first &+ (slot &- first) & KeyIndex.indexMask }
+    }
+
+    /// A hash table with linear probing, 80 to 90 % full.
+    private struct Part {
+        private(set) var count = 0
+        private(set) var slots = 0
+        /// A rebuild uses them again. One array would leave a hole in the heap each time that it grows.
+        private var pages: [[UInt64]] = []
+
+        private static let pageBits = 10
+        private static let pageSlots = 1 << pageBits
+
+        init(slots: Int) { clear(slots: slots) }
+
+        static func slots(for count: Int) -> Int {
+            let wanted = count + count / 4 + 4
+            guard wanted > pageSlots else { return wanted }
+            // Rounding down saves memory, and leaves room enough in a large table.
+            return (wanted + (wanted < 32 * pageSlots ? pageSlots - 1 : 0)) & ~(pageSlots - 1)
+        }
+
+        /// At least one slot stays empty, so that every search ends.
+        var isFull: Bool { 10 * (count + 1) > 9 * slots }
+
+        @inline(__always)
+        private func home(of slot: UInt64) -> Int {
+            Int((slot >> KeyIndex.indexBits &* UInt64(slots)) >> (64 - KeyIndex.indexBits))
+        }
+
+        @inline(__always)
+        private func slot(at position: Int) -> UInt64 {
+            pages[position >> Self.pageBits][position & (Self.pageSlots - 1)]
+        }
+
+        @inline(__always)
+        mutating func insert(_ new: UInt64) {
+            var position = home(of: new)
+            while slot(at: position) != 0 { position = position + 1 == slots ? 0 : position + 1 }
+            pages[position >> Self.pageBits][position & (Self.pageSlots - 1)] = new
+            count += 1
+        }
+
+        @inline(__always)
+        func forEach(tagged tag: UInt64, _ body: (UInt64) -> Void) {
+            guard count > 0 else { return }
+            var position = home(of: tag)
+            while case let found = slot(at: position), found != 0 {
+                if found & ~KeyIndex.indexMask == tag { body(found) }
+                position = position + 1 == slots ? 0 : position + 1
+            }
+        }
+
+        mutating func rebuild(keeping remembered: Remembered) {
+            var kept: [UInt64] = []
+            kept.reserveCapacity(count)
+            for page in pages {
+                for slot in page where slot != 0 && remembered.oldest(matching: slot) <= remembered.last {
+                    kept.append(slot)
+                }
+            }
+            clear(slots: Self.slots(for: kept.count))
+            for slot in kept { insert(slot) }
+        }
+
+        private mutating func clear(slots wanted: Int) {
+            if min(slots, wanted) < Self.pageSlots { pages = [] }
+            let pageCount = (wanted + Self.pageSlots - 1) >> Self.pageBits
+            pages.removeLast(max(0, pages.count - pageCount))
+            for page in pages.indices { pages[page].withUnsafeMutableBufferPointer { $0.update(repeating: 0) } }
+            while pages.count < pageCount { pages.append(Array(repeating: 0, count: min(wanted, Self.pageSlots))) }
+            (count, slots) = (0, wanted)
+        }
+    }
+}
+
+/// Hands a `KeyIndex` to the one machine that is restored with it. A second reference would double its memory at the
+/// machine's first changes.
+///
+/// It follows from a checkpoint's rows, so all are equal.
+package final class RestoredKeyIndex: Hashable, @unchecked Sendable {
+    /// Filled on one thread, and then taken on the node's loop.
+    private var index: KeyIndex?
+
+    package init(_ index: consuming KeyIndex) { self.index = index }
+
+    /// Nil after the first call.
+    package func take() -> KeyIndex? { index.take() }
+
+    package static func == (left: RestoredKeyIndex, right: RestoredKeyIndex) -> Bool { true }
+    package func hash(into hasher: inout Hasher) {}
+}

@@ -1,0 +1,145 @@
+import HoldfastMigrations
+import HoldfastPrimitives
+import HoldfastShards
+
+/// Writes and deletes idempotency keys.
+///
+/// From format floor 4 on they go to `key_answers`, in the order of the log, and `key_hashes` lists them. Earlier ones stay
+/// in `request_keys` until they are forgotten.
+extension JournalFile {
+    /// A shorter block is continued, so that a quiet shard does not get one for each checkpoint.
+    private static let continuedKeysMax = 256
+
+    func writeKeys(of state: ShardCheckpoint, _ replica: Int64) throws(JournalError) {
+        let forgotten = state.keysForgottenThrough
+        if state.ordersKeys {
+            try append(state.keys.filter { $0.reply.index > forgotten }, to: replica)
+        } else {
+            for row in state.keys { try StateRows.write(row, replica, with: statements.replaceKey) }
+        }
+        try statements.deleteKeys.run([.integer(replica), .unsigned(forgotten.rawValue)])
+        // After a change of the window there may be millions; `reclaim` deletes the rest.
+        let isDone = try deleteKeys(of: replica, through: forgotten, about: state.keys.count + KeyBlock.countMax)
+        forgottenKeys[replica] = isDone ? nil : forgotten
+    }
+
+    private func append(_ rows: [KeyRow], to replica: Int64) throws(JournalError) {
+        guard !rows.isEmpty else { return }
+        try requireVersion(Migrations.keyAnswers)
+        var block = KeyBlock(last: .zero, keys: [])
+        let newest = try connection.prepare(
+            KeyBlock.select + " WHERE replica = \(replica) ORDER BY last_index DESC LIMIT 1")
+        if try newest.step() { block = try KeyBlock(newest, replica) }
+        newest.reset()
+        if block.keys.count < Self.continuedKeysMax {
+            try KeyBlock(last: block.last, keys: []).write(replica, connection)
+        } else {
+            block.keys = []
+        }
+        let insert = try connection.prepare(StateRows.insertKeyAnswer)
+        for row in rows {
+            let key = KeyBlock.Key(row)
+            guard key.index > block.last else {
+                throw .failed(path, "the key of entry \(key.index) of replica \(replica) follows that of \(block.last)")
+            }
+            if !block.hasRoom(for: key) {
+                try block.write(replica, connection)
+                block.keys.removeAll(keepingCapacity: true)
+            }
+            try StateRows.write(row, replica, with: insert)
+            block.keys.append(key)
+            block.last = key.index
+        }
+        try block.write(replica, connection)
+    }
+
+    /// Deletes the oldest blocks that have only forgotten keys, and their rows.
+    /// - Returns: whether none is left.
+    func deleteKeys(of replica: Int64, through forgotten: LogIndex, about limit: Int) throws(JournalError) -> Bool {
+        guard version >= Migrations.keyAnswers else { return true }
+        let block = try connection.prepare(
+            """
+            SELECT last_index, length(entities) / 4 FROM key_hashes WHERE replica = \(replica) AND last_index <= ?1
+            ORDER BY last_index
+            """, [.unsigned(forgotten.rawValue)])
+        var (last, count) = (Int64(0), 0)
+        while count < limit, try block.step() { (last, count) = (block.integer(0), count + Int(block.integer(1))) }
+        block.reset()
+        guard last > 0 else { return true }
+        try connection.execute("DELETE FROM key_answers WHERE replica = \(replica) AND log_index <= \(last)")
+        try connection.execute("DELETE FROM key_hashes WHERE replica = \(replica) AND last_index <= \(last)")
+        return count < limit
+    }
+
+    /// Deletes some forgotten keys that checkpoints have left, in a transaction of its own.
+    /// - Returns: false if there are none.
+    func reclaimKeys() throws(JournalError) -> Bool {
+        guard let (replica, forgotten) = forgottenKeys.first else { return false }
+        try transaction { () throws(JournalError) in
+            if try deleteKeys(of: replica, through: forgotten, about: KeyBlock.countMax) { forgottenKeys[replica] = nil }
+        }
+        return true
+    }
+
+    /// Deletes the newest of an erased entity's keys that are left, with their hashes.
+    /// - Parameter budget: in deleted rows; looking at a block and writing it count, too.
+    func eraseKeys(of scrub: inout UnfinishedScrub, budget: Int) throws(JournalError) {
+        let replica = scrub.replica
+        let row = try connection.prepare(
+            KeyBlock.selectEntities + " WHERE replica = \(replica) AND last_index < ?1 ORDER BY last_index DESC LIMIT 1")
+        // The block that has `keysBefore` may end after it.
+        var end =
+            try connection.integer(
+                "SELECT min(last_index) + 1 FROM key_hashes WHERE replica = \(replica) AND last_index >= \(scrub.keysBefore)"
+            ).map { LogIndex(UInt64($0)) } ?? scrub.keysBefore
+        var spent = 0
+        while scrub.keysBefore > .zero {
+            row.bind(1, end.rawValue)
+            guard try row.step() else { return scrub.keysBefore = .zero }
+            end = LogIndex(row.unsigned(0))
+            // Each slice gets further than the one before.
+            guard spent < budget || end.next >= scrub.keysBefore else {
+                row.reset()
+                return scrub.keysBefore = end.next
+            }
+            let isMentioned = KeyBlock.mentions(scrub.segmentHash, row)
+            row.reset()
+            spent += 8
+            if isMentioned { spent += try eraseKeys(of: scrub, in: KeyBlock(endingAt: end, replica, connection)) }
+        }
+    }
+
+    /// - Returns: the cost, in deleted rows.
+    private func eraseKeys(of scrub: UnfinishedScrub, in block: KeyBlock) throws(JournalError) -> Int {
+        let place = "FROM key_answers WHERE replica = \(scrub.replica) AND log_index = ?1"
+        let (find, delete) = (try connection.prepare("SELECT entity " + place), try connection.prepare("DELETE " + place))
+        var rest = KeyBlock(last: block.last, keys: [])
+        for key in block.keys {
+            var isErased = false
+            if key.entity == scrub.segmentHash, key.index < scrub.keysBefore {
+                find.bind(1, key.index.rawValue)
+                isErased = try find.step() && scrub.isOf(find.bytes(0))
+                find.reset()
+            }
+            if isErased { try delete.run([.unsigned(key.index.rawValue)]) } else { rest.keys.append(key) }
+        }
+        guard rest.keys.count < block.keys.count else { return 0 }
+        try rest.write(scrub.replica, connection)
+        return 32 + block.keys.count - rest.keys.count
+    }
+
+    /// What a start needs to know of a replica's keys.
+    /// - Complexity: reads 16 bytes for each.
+    func keyIndex(of replica: Int64, forgottenThrough forgotten: LogIndex) throws(JournalError) -> KeyIndex {
+        let blocks = " WHERE replica = \(replica) AND last_index > \(forgotten)"
+        let count = try connection.integer("SELECT sum(length(entities)) / 4 FROM key_hashes" + blocks) ?? 0
+        var index = KeyIndex(forgottenThrough: forgotten, expected: Int(count))
+        let row = try connection.prepare(KeyBlock.select + blocks + " ORDER BY last_index")
+        while try row.step() {
+            for key in try KeyBlock(row, replica).keys { index.insert(key.hash, at: key.index) }
+        }
+        let unlisted = try connection.integer("SELECT max(log_index) FROM request_keys WHERE replica = \(replica)")
+        index.unlistedThrough = LogIndex(UInt64(clamping: unlisted ?? 0))
+        return index
+    }
+}

@@ -1,0 +1,113 @@
+import HoldfastPrimitives
+import HoldfastShards
+
+/// Reads idempotency keys from both of their tables; see `JournalFile.writeKeys`.
+extension JournalReader {
+    /// The newest row of a key. One that was forgotten and used again may have two.
+    /// - Parameter candidates: the entries that may have recorded it; without them all blocks are searched.
+    func key(_ key: [UInt8], of entity: [UInt8], among candidates: [LogIndex]?, _ replica: Int64) throws(JournalError)
+        -> KeyRow?
+    {
+        let row = statements.key
+        row.bind(1, replica)
+        row.bindText(2, copying: entity)
+        row.bindText(3, copying: key)
+        defer { row.reset() }
+        let unlisted = try row.step() ? try StateRows.key(row, replica) : nil
+        var indexes = candidates ?? []
+        if candidates == nil {
+            let hash = KeyIndex.hash(entity: entity, key: key)
+            try forEachListedKey(of: entity, replica) { if $0.hash == hash { indexes.append($0.index) } }
+        }
+        for index in indexes.reversed() where index > unlisted?.reply.index ?? .zero {
+            if let found = try keyAnswer(at: index, replica), found.entity == entity, found.key == key { return found }
+        }
+        return unlisted
+    }
+
+    /// All keys of an entity.
+    /// - Complexity: reads 4 bytes for each key of the replica.
+    func keys(of entity: [UInt8], _ replica: Int64) throws(JournalError) -> [[UInt8]] {
+        var keys: [[UInt8]] = []
+        let row = try connection.prepare(
+            "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1", [.text(entity)])
+        while try row.step() { keys.append(row.bytes(0)) }
+        let forgotten = try checkpointRow(replica).keysForgottenThrough
+        try forEachListedKey(of: entity, replica) { key throws(JournalError) in
+            guard key.index > forgotten, let found = try keyAnswer(at: key.index, replica) else { return }
+            if found.entity == entity { keys.append(found.key) }
+        }
+        return keys
+    }
+
+    /// Adds all keys to a whole checkpoint, in the order of the log.
+    func addKeys(to state: inout ShardCheckpoint, _ replica: Int64) throws(JournalError) {
+        let unlisted = try connection.prepare(
+            "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
+        while try unlisted.step() { state.keys.append(try StateRows.key(unlisted, replica)) }
+        guard statements.keyAnswer != nil else { return }
+        let unlistedCount = state.keys.count
+        let row = try connection.prepare(
+            "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = \(replica) AND log_index > ?1 ORDER BY log_index",
+            [.unsigned(state.keysForgottenThrough.rawValue)])
+        let erased = Set(log.scrubs.map(\.segmentHash))
+        while try row.step() {
+            let key = try StateRows.key(row, replica)
+            state.ordersKeys = true
+            let mayBeErased = !erased.isEmpty && erased.contains(key.entity.withUnsafeBytes { JournalRow.entityHash($0) })
+            if !mayBeErased || !isBeingErased(key, replica) { state.keys.append(key) }
+        }
+        if state.ordersKeys, unlistedCount > 0 { state.keys.sort { $0.reply.index < $1.reply.index } }
+    }
+
+    /// Checks that `key_hashes` lists exactly the rows of `key_answers`: a key that it lacks would be accepted twice.
+    /// - Returns: the number of rows.
+    func verifyKeyAnswers(of replica: Int64) throws(JournalError) -> Int64 {
+        guard statements.keyAnswer != nil else { return 0 }
+        let block = try connection.prepare(KeyBlock.select + " WHERE replica = \(replica) ORDER BY last_index")
+        let row = try connection.prepare(
+            "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = \(replica) ORDER BY log_index")
+        func mismatch(at index: LogIndex) -> JournalError {
+            .corrupt(path, "the tables `key_hashes` and `key_answers` differ at entry \(index) of replica \(replica)")
+        }
+        var count: Int64 = 0
+        while try block.step() {
+            for key in try KeyBlock(block, replica).keys {
+                guard try row.step(), KeyBlock.Key(try StateRows.key(row, replica)) == key else {
+                    throw mismatch(at: key.index)
+                }
+                count += 1
+            }
+        }
+        if try row.step() { throw mismatch(at: try StateRows.key(row, replica).reply.index) }
+        return count
+    }
+
+    /// Also passes keys of other entities with the same hash.
+    private func forEachListedKey(
+        of entity: [UInt8], _ replica: Int64, _ body: (KeyBlock.Key) throws(JournalError) -> Void
+    ) throws(JournalError) {
+        guard statements.keyAnswer != nil else { return }
+        let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
+        let list = try connection.prepare(KeyBlock.selectEntities + " WHERE replica = \(replica) ORDER BY last_index")
+        while try list.step() {
+            guard KeyBlock.mentions(hash, list) else { continue }
+            let block = try KeyBlock(endingAt: LogIndex(list.unsigned(0)), replica, connection)
+            for key in block.keys where key.entity == hash { try body(key) }
+        }
+    }
+
+    private func keyAnswer(at index: LogIndex, _ replica: Int64) throws(JournalError) -> KeyRow? {
+        guard let row = statements.keyAnswer else { return nil }
+        row.bind(1, replica)
+        row.bind(2, index.rawValue)
+        defer { row.reset() }
+        guard try row.step() else { return nil }
+        let key = try StateRows.key(row, replica)
+        return isBeingErased(key, replica) ? nil : key
+    }
+
+    private func isBeingErased(_ key: KeyRow, _ replica: Int64) -> Bool {
+        log.scrubs.contains { $0.replica == replica && key.reply.index < $0.keysBefore && $0.isOf(key.entity) }
+    }
+}
