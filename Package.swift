@@ -194,6 +194,11 @@ let package = Package(
             name: "BenchLimits", dependencies: ["CHoldfastSQLite", "HoldfastJournal", "HoldfastPrimitives"],
             path: "tools/bench/Limits"),
         .executableTarget(
+            name: "BenchKeys",
+            dependencies: [
+                "Holdfast", "HoldfastEngine", "HoldfastJournal", "HoldfastPrimitives", "HoldfastRaft", "HoldfastShards",
+            ], path: "tools/bench/Keys"),
+        .executableTarget(
             name: "ReadModelBench",
             dependencies: ["Holdfast", "HoldfastPostgreSQL", "HoldfastReadModels", "CHoldfastSQLite"],
             path: "tools/bench/ReadModels"),

@@ -48,6 +48,7 @@ import Testing
                 ("POST", "/v1/entities/counter/a/increment", #"{"by": 1}"#, .write),
                 ("POST", "/v1/cluster/move", #"{"shard": "counter/0", "node": 1}"#, .operate),
                 ("POST", "/v1/kinds/activate", #"{"kind": "counter", "version": 1}"#, .operate),
+                ("POST", "/v1/kinds/set", #"{"kind": "counter", "rememberKeysSeconds": 3600}"#, .operate),
                 ("POST", "/v1/entity/rebuild", #"{"kind": "counter", "id": "a"}"#, .operate),
                 ("POST", "/v1/entity/remake", #"{"kind": "counter", "id": "a"}"#, .operate),
                 ("POST", "/v1/entity/timers", #"{"kind": "counter", "id": "a"}"#, .operate),

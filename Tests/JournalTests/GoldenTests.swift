@@ -67,6 +67,7 @@ import Testing
         (state.forgottenOpened, state.meta) = (4, Array("{}".utf8))
         if version >= 7 { try state.addTimers([1, 2], total: 2) }
         if version >= 8 { try state.addTombstone(5) }
+        state.ordersKeys = version >= 8
         try file.write(
             batch { [point, state] in
                 $0.checkpoint(group1, at: point, state)
@@ -99,6 +100,7 @@ import Testing
         "SELECT *, hex(replies) FROM sessions",
         "SELECT * FROM request_keys", "SELECT * FROM discards", "SELECT * FROM events", "SELECT * FROM entity_states",
         "SELECT * FROM shard_status", "SELECT * FROM work", "SELECT * FROM erasures",
+        "SELECT * FROM key_answers", "SELECT replica, last_index, hex(entities), hex(hashes), checksum FROM key_hashes",
         "SELECT file_uuid, cluster_uuid, node, name, start_counter, next_replica, flushed_through FROM file",
         "SELECT start, process_uuid FROM starts", "SELECT * FROM peers",
         "SELECT type, name, sql FROM sqlite_schema ORDER BY name", "PRAGMA user_version", "PRAGMA application_id",

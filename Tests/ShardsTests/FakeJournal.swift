@@ -45,7 +45,9 @@ struct FakeJournal: Equatable {
         loads += 1
         return LoadResult(
             state: request.wantsState ? entities[request.entity] : nil,
-            key: request.key.flatMap { keys[[request.entity, $0]]?.reply })
+            key: request.key.flatMap { keys[[request.entity, $0]]?.reply }.flatMap {
+                request.keyCandidates?.contains($0.index) ?? true ? $0 : nil
+            })
     }
 
     var restored: RestoredShard {
@@ -54,6 +56,9 @@ struct FakeJournal: Equatable {
             sessions: sessions.values.sorted { $0.client < $1.client }, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
         (shard.work, shard.tombstones) = (Array(work.values), Array(tombstones.values))
+        var index = KeyIndex(forgottenThrough: keysForgottenThrough)
+        for row in keys.values { index.insert(KeyIndex.hash(entity: row.entity, key: row.key), at: row.reply.index) }
+        shard.keyIndex = RestoredKeyIndex(index)
         return shard
     }
 

@@ -304,6 +304,6 @@ private struct OldProgram: OldSettings {
         var settings = ShardSettings()
         let program: any OldSettings = OldProgram()
         program.change(&settings)
-        #expect(settings.memory == ShardSettings().memory && settings.ignored.count == 5)
+        #expect(settings.memory == ShardSettings().memory && settings.ignored.count == 4)
     }
 }

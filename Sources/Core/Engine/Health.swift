@@ -115,7 +115,9 @@ extension Engine {
             health.ownerless += replica.callers.queue.count
             if replica.isShard {
                 let (count, known) = (replica.shard!.keyCount, health.keys[replica.kind] ?? (0, 0))
-                health.keys[replica.kind] = (known.count + count, max(known.ratio, Double(count) / Double(max(1, keysMax))))
+                health.keys[replica.kind] = (
+                    known.count + count, max(known.ratio, Double(count) / Double(max(1, keysMax)))
+                )
             }
             guard replica.raft.role == .leader else { continue }
             health.led += 1

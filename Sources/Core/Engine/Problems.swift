@@ -165,7 +165,8 @@ extension Engine {
                 let keys = keys(of: replica)
                 add(
                     keys.count >= keys.max ? .keysFull : .keysHigh,
-                    "remembers \(keys.count) of at most \(keys.max) idempotency keys, each for \(keys.rememberSeconds) s")
+                    "remembers \(keys.count) of at most \(keys.max) idempotency keys, each for \(keys.rememberSeconds) s"
+                )
             }
             for backlog in replica.shard!.backlogs(floor: formatFloor) {
                 let queue = backlog.queue

@@ -79,8 +79,11 @@ package enum ProblemType: String, CaseIterable, Sendable {
 
     /// Whether requests are refused because of it.
     package var isCritical: Bool {
-        [.recoveryUnfinished, .noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .keysFull, .openFiles]
-            .contains(self)
+        [
+            .recoveryUnfinished, .noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .keysFull,
+            .openFiles,
+        ]
+        .contains(self)
     }
 
     /// How long it must last to be shown, as elections, restarts and bursts cause some for a moment.
@@ -146,7 +149,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 "a shard refuses more timers, or more work for one receiver or handler",
                 "Repair the receiver or handler, or make room with `holdfast outbox drop`. For timers, cancel some."
             )
-        case .keysFull: ("a shard has no room for more idempotency keys, and refuses commands with new ones", Self.keysAdvice)
+        case .keysFull:
+            ("a shard has no room for more idempotency keys, and refuses commands with new ones", Self.keysAdvice)
         case .keysHigh: ("a shard uses half of its room for idempotency keys", Self.keysAdvice)
         case .openFiles:
             (

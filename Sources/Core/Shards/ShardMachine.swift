@@ -110,7 +110,7 @@ public struct ShardMachine: Sendable {
             forgottenOpened: .min)
         keys = KeyTable(
             settings: settings, forgottenThrough: restored.keysForgottenThrough, meta,
-            index: restored.keyIndex?.take())
+            index: restored.keyIndex.take())
         work = parsed.work
         version = meta.version
         quarantines = meta.quarantines

@@ -80,7 +80,8 @@ extension ShardSettings {
     package func keyWindowProblem(floor: UInt32) -> String? {
         let fixed = Memory()
         if floor < FormatVersion.fourth, keysRememberedFor > fixed.keysFor {
-            return "keysRememberedFor takes effect once every node is upgraded and `holdfast cluster finalize` has run. "
+            return
+                "keysRememberedFor takes effect once every node is upgraded and `holdfast cluster finalize` has run. "
                 + "Until then a retry after \(fixed.keysFor.milliseconds / 1_000) seconds may be applied twice"
         }
         guard requested.keysMin > fixed.keysMin else { return nil }

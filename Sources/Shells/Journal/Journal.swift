@@ -169,9 +169,7 @@ public final class Journal: Sendable {
         of group: GroupID, completion: @escaping @Sendable (Result<EncodedCheckpoint?, JournalError>) -> Void
     ) {
         bulkReads.run(completion) { reader throws(JournalError) in
-            guard let whole = try reader.checkpoint(of: group) else { return nil }
-            let bytes = whole.state.encoded()
-            return EncodedCheckpoint(point: whole.point, bytes: bytes, digest: Checksum.xxh64(bytes, seed: 0))
+            try reader.encodedCheckpoint(of: group)
         }
     }
 
@@ -246,6 +244,8 @@ public struct JournalOptions: Sendable {
     public var rowsPerFlush = 32_768
     /// The entries from before the checkpoint that an erasure lists, and those that one transaction overwrites besides.
     package var (listedEntriesMax, scrubRowsMax) = (ShardMachine.Traces.listedMax, 4_096)
+    /// The keys from before the checkpoint that an erasure lists.
+    var listedKeysMax = ShardMachine.Traces.keysMax
     /// Payload bytes between two such flushes. Trimmed rows are deleted only after one.
     var bytesPerFlush = 16 << 20
     /// The UUID of a new file; random if nil.

@@ -61,6 +61,8 @@ struct Scenario {
 
     /// Whether unread events are retained, if the feed has readers.
     var retainsUnread = false
+    /// The key windows that an operator sets, each after a pause; empty if shards forget no keys in this run.
+    var keyWindows: [(pause: Span, seconds: Int64)] = []
 
     init(seed: UInt64, load: Load, faults known: [SimulatedFault] = SimulatedFault.allCases) {
         self.load = load
@@ -79,6 +81,17 @@ struct Scenario {
         endsWithRestart = Int.random(in: 0..<4, using: &generator) == 0
         retainsUnread = generator.pick([false, true])
         for fault in possibleFaults.sorted(by: { $0.rawValue < $1.rawValue }) { plan(fault, seed: seed) }
+        drawKeyWindows(seed: seed)
+    }
+
+    private mutating func drawKeyWindows(seed: UInt64) {
+        var own = RandomGenerator(seed: seed, name: "key-windows")
+        // Only the callers of counters say when they first sent a key, and a recovery uses indexes again.
+        guard load == .counters, !has(.poison), !has(.recovery), own.chance(1, of: 3) else { return }
+        settings.shard.memory.keysMin = own.pick([0, 1, 6])
+        settings.shard.memory.keysPerBucket = own.pick([1, 3])
+        settings.shard.memory.keysFor = own.milliseconds(1, 1_000)
+        keyWindows = (0..<3).map { _ in (own.milliseconds(500, 2_500), own.pick([1, 1, 2, 3_600])) }
     }
 
     func has(_ fault: SimulatedFault) -> Bool { faults.contains { $0.fault == fault } }

@@ -32,7 +32,7 @@ extension Engine {
     /// Called from time to time while this node's code serves the shard.
     func settleKeys(of replica: Replica) {
         guard !disk.isImpaired, !isFenced(replica) else { return }
-        // Only entries make a shard forget, so an idle one would be reported as nearly full for ever.
+        // Only entries make a shard forget, so an idle one would be reported as nearly full forever.
         if hasManyKeys(replica), let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt()) {
             _ = propose(payload, in: replica)
         }

@@ -183,7 +183,7 @@ public struct RestoredShard: Hashable, Sendable {
     package var work: [WorkItem] = []
     /// All rows of erased entities.
     package var tombstones: [TombstoneRow] = []
-    package var keyIndex: RestoredKeyIndex?
+    package var keyIndex = RestoredKeyIndex()
 
     public init(
         index: LogIndex, term: Term, checksum: UInt64, sessions: [SessionRow], forgottenOpened: Int64,
@@ -228,7 +228,10 @@ extension ShardCheckpoint {
     private static let formats: ClosedRange<UInt8> = 1...4
 
     /// Encodes states that are not JSON yet; see `EntityRow.stored()`.
-    public func encoded() -> [UInt8] {
+    public func encoded() -> [UInt8] { encoded { add in keys.forEach(add) } }
+
+    /// - Parameter forEachKey: supplies the keys in place of `keys`, which would take several times their encoded size.
+    package func encoded<Failure>(_ forEachKey: ((KeyRow) -> Void) throws(Failure) -> Void) throws(Failure) -> [UInt8] {
         var writer = ByteWriter(reserving: 256)
         let states = entities.map { ($0.entity, $0.stored()) }
         let format: UInt8 =
@@ -250,8 +253,13 @@ extension ShardCheckpoint {
         for row in sessions { row.write(to: &writer) }
         writer.write(UInt32(sessionsRemoved.count))
         for client in sessionsRemoved { writer.write(client) }
-        writer.write(UInt32(keys.count))
-        for row in keys { row.write(to: &writer) }
+        var keys = (offset: writer.count, count: UInt32(0))
+        writer.write(keys.count)
+        try forEachKey { row in
+            row.write(to: &writer)
+            keys.count += 1
+        }
+        writer.patch(keys.count, at: keys.offset)
         if format >= 3 { writer.write(UInt32(work.count)) }
         for item in work { writer.writeLong(item.json) }
         if format >= 4 { writer.write(UInt32(tombstones.count)) }

@@ -17,6 +17,8 @@ extension ShardMachine {
 
         /// Of the entries before a checkpoint, only about this many are listed, so that an erasure fits one entry.
         package static let listedMax = 100_000
+        /// Of its keys, only about this many of the newest, so that their hashes fit the uncommitted part of a log.
+        package static let keysMax = 1_000_000
 
         public init(through: UInt64, entries: [UInt64], keys: [[UInt8]], first: LogIndex) {
             self.first = first.rawValue > 1 ? first.rawValue : nil

@@ -40,9 +40,6 @@ package struct LogEraser {
         var isPartial = false
     }
 
-    /// No shard with the default settings remembers more keys.
-    private static let keysMax = ShardSettings().keysMax
-
     /// - Parameter erased: from the shard's `ErasurePage`s.
     /// - Parameter endsEarly: the copy may leave out the newest entries.
     package init(_ erased: [ErasedEntity], pepper: UniqueID?, endsEarly: Bool = false) {
@@ -206,7 +203,7 @@ package struct LogEraser {
             traces.isPartial = true
         }
         if case .key(let key)? = record.request { traces.keys.append(key) }
-        if traces.keys.count > Self.keysMax { traces.keys.removeFirst() }
+        if traces.keys.count > ShardMachine.Traces.keysMax { traces.keys.removeFirst() }
         found[record.entity] = traces
         return blank
     }

@@ -26,29 +26,61 @@ package struct KeyIndex: Sendable {
     /// Part of the journal's format: never change it.
     package static func hash(entity: [UInt8], key: [UInt8]) -> UInt64 { SipHash.hash(SipHash.hash(0, entity), key) }
 
-    /// - Parameter expected: the number of keys that are about to be inserted.
-    package init(forgottenThrough: LogIndex, expected: Int = 0) {
-        remembered = Remembered(first: forgottenThrough.rawValue &+ 1)
-        guard expected > 0 else { return }
-        parts = (0..<Self.partCount).map { _ in Part(slots: Part.slots(for: expected / Self.partCount)) }
-    }
+    package init(forgottenThrough: LogIndex) { remembered = Remembered(first: forgottenThrough.rawValue &+ 1) }
 
     /// The index of a whole checkpoint's keys.
     package init(_ state: ShardCheckpoint) {
-        self.init(forgottenThrough: state.keysForgottenThrough, expected: state.keys.count)
-        for row in state.keys { insert(Self.hash(entity: row.entity, key: row.key), at: row.reply.index) }
+        var builder = Builder(forgottenThrough: state.keysForgottenThrough, expected: state.keys.count)
+        for row in state.keys { builder.add(Self.hash(entity: row.entity, key: row.key), at: row.reply.index) }
+        self = builder.finish()
+    }
+
+    /// Takes many keys several times faster than `insert`, which misses the processor's cache for each. It only sorts them
+    /// into the parts, and then rebuilds one part after the other.
+    package struct Builder {
+        private var index: KeyIndex
+        /// For each part, the slots before this one are taken.
+        private var ends = [Int](repeating: 0, count: KeyIndex.partCount)
+
+        package init(forgottenThrough: LogIndex, expected: Int) {
+            index = KeyIndex(forgottenThrough: forgottenThrough)
+            let slots = expected > 0 ? Part.slots(for: expected / KeyIndex.partCount) : 0
+            index.parts = ends.map { _ in Part(slots: slots) }
+        }
+
+        package mutating func add(_ hash: UInt64, at entry: LogIndex) {
+            guard let (part, slot) = index.admit(hash, at: entry) else { return }
+            if index.parts[part].isFull {
+                index.rebuild(part)
+                ends[part] = 0
+            }
+            ends[part] = index.parts[part].put(slot, from: ends[part])
+        }
+
+        package mutating func finish() -> KeyIndex {
+            if index.count == 0 { index.parts = [] }
+            for part in index.parts.indices { index.rebuild(part) }
+            return exchange(&index, with: KeyIndex(forgottenThrough: .zero))
+        }
     }
 
     package var memoryBytes: Int { parts.reduce(0) { $0 + 8 * $1.slots } }
 
     package mutating func insert(_ hash: UInt64, at index: LogIndex) {
-        guard index.rawValue >= remembered.first else { return }
+        guard let (part, slot) = admit(hash, at: index) else { return }
         if parts.isEmpty { parts = Array(repeating: Part(slots: 0), count: Self.partCount) }
-        remembered.last = max(remembered.last, index.rawValue)
-        let (part, tag) = Self.place(of: hash)
         if parts[part].isFull { rebuild(part) }
-        parts[part].insert(tag | index.rawValue & Self.indexMask)
+        parts[part].insert(slot)
+    }
+
+    /// Counts a key, and returns what to store for it; nil if it is forgotten.
+    @inline(__always)
+    private mutating func admit(_ hash: UInt64, at index: LogIndex) -> (part: Int, slot: UInt64)? {
+        guard index.rawValue >= remembered.first else { return nil }
+        remembered.last = max(remembered.last, index.rawValue)
         count += 1
+        let (part, tag) = Self.place(of: hash)
+        return (part, tag | index.rawValue & Self.indexMask)
     }
 
     /// The entries that may have recorded a key with this hash, and are not forgotten; ascending.
@@ -127,11 +159,16 @@ package struct KeyIndex: Sendable {
         }
 
         @inline(__always)
-        mutating func insert(_ new: UInt64) {
-            var position = home(of: new)
+        mutating func insert(_ new: UInt64) { _ = put(new, from: home(of: new)) }
+
+        /// Takes the first empty slot from a position on, and returns its position.
+        @inline(__always)
+        mutating func put(_ new: UInt64, from start: Int) -> Int {
+            var position = start
             while slot(at: position) != 0 { position = position + 1 == slots ? 0 : position + 1 }
             pages[position >> Self.pageBits][position & (Self.pageSlots - 1)] = new
             count += 1
+            return position
         }
 
         @inline(__always)
@@ -171,14 +208,20 @@ package struct KeyIndex: Sendable {
 /// machine's first changes.
 ///
 /// It follows from a checkpoint's rows, so all are equal.
-package final class RestoredKeyIndex: Hashable, @unchecked Sendable {
-    /// Filled on one thread, and then taken on the node's loop.
-    private var index: KeyIndex?
+package struct RestoredKeyIndex: Hashable, Sendable {
+    /// Filled on one thread, and then emptied on the node's loop.
+    private final class Box: @unchecked Sendable {
+        var index: KeyIndex?
 
-    package init(_ index: consuming KeyIndex) { self.index = index }
+        init(_ index: KeyIndex) { self.index = index }
+    }
 
-    /// Nil after the first call.
-    package func take() -> KeyIndex? { index.take() }
+    private let box: Box?
+
+    package init(_ index: KeyIndex? = nil) { box = index.map(Box.init) }
+
+    /// Nil if there is none, and after the first call.
+    package func take() -> KeyIndex? { box?.index.take() }
 
     package static func == (left: RestoredKeyIndex, right: RestoredKeyIndex) -> Bool { true }
     package func hash(into hasher: inout Hasher) {}

@@ -30,7 +30,8 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
             try await KindDocument.all(of: $0, own: own, timeout: cluster.limit)
         }
         guard !output.json else { return kinds.forEach { StandardOutput.json($0) } }
-        var table = TextTable(("KIND", .left), ("THIS PROGRAM", .left), ("MEMBERS", .left), ("SHARDS", .left), ("KEYS", .left))
+        var table = TextTable(
+            ("KIND", .left), ("THIS PROGRAM", .left), ("MEMBERS", .left), ("SHARDS", .left), ("KEYS", .left))
         for kind in kinds {
             table.add(
                 kind.kind, kind.program.map { "\($0)" } ?? "-",
@@ -83,7 +84,8 @@ struct KindsSet: AsyncParsableCommand {
     @Argument(help: "The kind, as in counter.")
     var kind: String
 
-    @Option(help: ArgumentHelp("How long, as in 90s, 10m, 2h or 35d; at most 3650d.", valueName: "time"), transform: window)
+    @Option(
+        help: ArgumentHelp("How long, as in 90s, 10m, 2h or 35d; at most 3650d.", valueName: "time"), transform: window)
     var rememberKeys: Period
 
     @OptionGroup var cluster: ClusterOptions

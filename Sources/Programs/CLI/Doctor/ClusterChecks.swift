@@ -90,7 +90,7 @@ extension Finding {
             case .certificateExpiring: .certificates
             case .clocksApart: .clocks
             case .versionsDiffer, .formsDiffer: .versions
-            case .kindUnserved, .quarantine: .kinds
+            case .kindUnserved, .quarantine, .keysFull, .keysHigh: .kinds
             case .backlogFull, .workFailing, .workParked: .outbox
             case .consumerBehind, .consumerStopped, .readModelBehind, .readModelStopped: .readers
             case nil: .cluster

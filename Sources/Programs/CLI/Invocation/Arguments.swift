@@ -76,7 +76,9 @@ struct Seconds: ExpressibleByArgument, Hashable, Sendable {
 struct Period: Hashable, CustomStringConvertible {
     let seconds: Int64
 
-    private static let units: [(letter: Character, seconds: Int64)] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)]
+    private static let units: [(letter: Character, seconds: Int64)] = [
+        ("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1),
+    ]
     /// A century: longer times are probably typing errors.
     private static let secondsMax: Int64 = 3_155_760_000
 

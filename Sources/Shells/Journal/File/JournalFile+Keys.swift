@@ -76,7 +76,9 @@ extension JournalFile {
     func reclaimKeys() throws(JournalError) -> Bool {
         guard let (replica, forgotten) = forgottenKeys.first else { return false }
         try transaction { () throws(JournalError) in
-            if try deleteKeys(of: replica, through: forgotten, about: KeyBlock.countMax) { forgottenKeys[replica] = nil }
+            if try deleteKeys(of: replica, through: forgotten, about: KeyBlock.countMax) {
+                forgottenKeys[replica] = nil
+            }
         }
         return true
     }
@@ -86,7 +88,8 @@ extension JournalFile {
     func eraseKeys(of scrub: inout UnfinishedScrub, budget: Int) throws(JournalError) {
         let replica = scrub.replica
         let row = try connection.prepare(
-            KeyBlock.selectEntities + " WHERE replica = \(replica) AND last_index < ?1 ORDER BY last_index DESC LIMIT 1")
+            KeyBlock.selectEntities + " WHERE replica = \(replica) AND last_index < ?1 ORDER BY last_index DESC LIMIT 1"
+        )
         // The block that has `keysBefore` may end after it.
         var end =
             try connection.integer(
@@ -112,7 +115,9 @@ extension JournalFile {
     /// - Returns: the cost, in deleted rows.
     private func eraseKeys(of scrub: UnfinishedScrub, in block: KeyBlock) throws(JournalError) -> Int {
         let place = "FROM key_answers WHERE replica = \(scrub.replica) AND log_index = ?1"
-        let (find, delete) = (try connection.prepare("SELECT entity " + place), try connection.prepare("DELETE " + place))
+        let (find, delete) = (
+            try connection.prepare("SELECT entity " + place), try connection.prepare("DELETE " + place)
+        )
         var rest = KeyBlock(last: block.last, keys: [])
         for key in block.keys {
             var isErased = false
@@ -133,10 +138,17 @@ extension JournalFile {
     func keyIndex(of replica: Int64, forgottenThrough forgotten: LogIndex) throws(JournalError) -> KeyIndex {
         let blocks = " WHERE replica = \(replica) AND last_index > \(forgotten)"
         let count = try connection.integer("SELECT sum(length(entities)) / 4 FROM key_hashes" + blocks) ?? 0
-        var index = KeyIndex(forgottenThrough: forgotten, expected: Int(count))
+        var builder = KeyIndex.Builder(forgottenThrough: forgotten, expected: Int(count))
         let row = try connection.prepare(KeyBlock.select + blocks + " ORDER BY last_index")
         while try row.step() {
-            for key in try KeyBlock(row, replica).keys { index.insert(key.hash, at: key.index) }
+            for key in try KeyBlock(row, replica).keys { builder.add(key.hash, at: key.index) }
+        }
+        var index = builder.finish()
+        // Without their block, keys would be accepted twice. Only `verify` has the time to look for one in the middle.
+        let newest = try connection.integer("SELECT max(log_index) FROM key_answers WHERE replica = \(replica)") ?? 0
+        guard try newest <= connection.integer("SELECT max(last_index) FROM key_hashes WHERE replica = \(replica)") ?? 0
+        else {
+            throw .corrupt(path, "the key of entry \(newest) of replica \(replica) is missing in table `key_hashes`")
         }
         let unlisted = try connection.integer("SELECT max(log_index) FROM request_keys WHERE replica = \(replica)")
         index.unlistedThrough = LogIndex(UInt64(clamping: unlisted ?? 0))

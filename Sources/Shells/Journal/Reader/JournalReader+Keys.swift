@@ -17,7 +17,10 @@ extension JournalReader {
         var indexes = candidates ?? []
         if candidates == nil {
             let hash = KeyIndex.hash(entity: entity, key: key)
-            try forEachListedKey(of: entity, replica) { if $0.hash == hash { indexes.append($0.index) } }
+            try forEachListedKey(of: entity, replica) { listed in
+                if listed.hash == hash { indexes.insert(listed.index, at: 0) }
+                return true
+            }
         }
         for index in indexes.reversed() where index > unlisted?.reply.index ?? .zero {
             if let found = try keyAnswer(at: index, replica), found.entity == entity, found.key == key { return found }
@@ -25,39 +28,45 @@ extension JournalReader {
         return unlisted
     }
 
-    /// All keys of an entity.
-    /// - Complexity: reads 4 bytes for each key of the replica.
+    /// An entity's keys; of very many only the newest.
+    /// - Complexity: reads up to 4 bytes for each key of the replica.
     func keys(of entity: [UInt8], _ replica: Int64) throws(JournalError) -> [[UInt8]] {
         var keys: [[UInt8]] = []
-        let row = try connection.prepare(
-            "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1", [.text(entity)])
-        while try row.step() { keys.append(row.bytes(0)) }
         let forgotten = try checkpointRow(replica).keysForgottenThrough
         try forEachListedKey(of: entity, replica) { key throws(JournalError) in
-            guard key.index > forgotten, let found = try keyAnswer(at: key.index, replica) else { return }
-            if found.entity == entity { keys.append(found.key) }
+            guard key.index > forgotten else { return false }
+            if let found = try keyAnswer(at: key.index, replica), found.entity == entity { keys.append(found.key) }
+            return keys.count < options.listedKeysMax
         }
+        let row = try connection.prepare(
+            "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1", [.text(entity)])
+        while keys.count < options.listedKeysMax, try row.step() { keys.append(row.bytes(0)) }
         return keys
     }
 
-    /// Adds all keys to a whole checkpoint, in the order of the log.
-    func addKeys(to state: inout ShardCheckpoint, _ replica: Int64) throws(JournalError) {
-        let unlisted = try connection.prepare(
-            "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = \(replica) ORDER BY log_index")
-        while try unlisted.step() { state.keys.append(try StateRows.key(unlisted, replica)) }
-        guard statements.keyAnswer != nil else { return }
-        let unlistedCount = state.keys.count
-        let row = try connection.prepare(
-            "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = \(replica) AND log_index > ?1 ORDER BY log_index",
-            [.unsigned(state.keysForgottenThrough.rawValue)])
+    func hasKeyAnswers(_ replica: Int64) throws(JournalError) -> Bool {
+        guard statements.keyAnswer != nil else { return false }
+        return try connection.integer("SELECT 1 FROM key_hashes WHERE replica = \(replica)") != nil
+    }
+
+    /// All keys of a replica's checkpoint, in the order of the log.
+    func forEachKey(of replica: Int64, _ body: (KeyRow) -> Void) throws(JournalError) {
+        func select(from table: String) -> String {
+            "SELECT \(StateRows.keyColumns) FROM \(table) WHERE replica = \(replica)"
+        }
+        var query = select(from: "request_keys")
+        if statements.keyAnswer != nil {
+            let forgotten = try checkpointRow(replica).keysForgottenThrough
+            query += " UNION ALL \(select(from: "key_answers")) AND log_index > \(forgotten)"
+        }
+        let row = try connection.prepare(query + " ORDER BY log_index")
         let erased = Set(log.scrubs.map(\.segmentHash))
         while try row.step() {
             let key = try StateRows.key(row, replica)
-            state.ordersKeys = true
-            let mayBeErased = !erased.isEmpty && erased.contains(key.entity.withUnsafeBytes { JournalRow.entityHash($0) })
-            if !mayBeErased || !isBeingErased(key, replica) { state.keys.append(key) }
+            let mayBeErased =
+                !erased.isEmpty && erased.contains(key.entity.withUnsafeBytes { JournalRow.entityHash($0) })
+            if !mayBeErased || !isBeingErased(key, replica) { body(key) }
         }
-        if state.ordersKeys, unlistedCount > 0 { state.keys.sort { $0.reply.index < $1.reply.index } }
     }
 
     /// Checks that `key_hashes` lists exactly the rows of `key_answers`: a key that it lacks would be accepted twice.
@@ -83,17 +92,18 @@ extension JournalReader {
         return count
     }
 
-    /// Also passes keys of other entities with the same hash.
+    /// The newest first, while `body` returns true. Also passes keys of other entities with the same hash.
     private func forEachListedKey(
-        of entity: [UInt8], _ replica: Int64, _ body: (KeyBlock.Key) throws(JournalError) -> Void
+        of entity: [UInt8], _ replica: Int64, _ body: (KeyBlock.Key) throws(JournalError) -> Bool
     ) throws(JournalError) {
         guard statements.keyAnswer != nil else { return }
         let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
-        let list = try connection.prepare(KeyBlock.selectEntities + " WHERE replica = \(replica) ORDER BY last_index")
+        let list = try connection.prepare(
+            KeyBlock.selectEntities + " WHERE replica = \(replica) ORDER BY last_index DESC")
         while try list.step() {
             guard KeyBlock.mentions(hash, list) else { continue }
             let block = try KeyBlock(endingAt: LogIndex(list.unsigned(0)), replica, connection)
-            for key in block.keys where key.entity == hash { try body(key) }
+            for key in block.keys.reversed() where key.entity == hash { guard try body(key) else { return } }
         }
     }
 

@@ -89,23 +89,41 @@ extension JournalReader {
     /// The group's complete state as of its newest checkpoint; nil if there is no such group or checkpoint.
     public func checkpoint(of id: GroupID) throws(JournalError) -> WholeCheckpoint? {
         try reading { () throws(JournalError) in
-            guard let replica = try group(id)?.replica else { return nil }
-            let found = try checkpointRow(replica)
-            guard found.point.index > .zero else { return nil }
-            var state = ShardCheckpoint(
-                index: found.point.index, term: found.point.term, checksum: found.point.checksum,
-                forgottenOpened: found.forgottenOpened, keysForgottenThrough: found.keysForgottenThrough,
-                meta: found.meta)
-            let entity = try connection.prepare(
-                "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica)")
-            while try entity.step() { state.entities.append(try StateRows.entity(entity, replica, path: path)) }
-            let session = try connection.prepare(
-                "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
-            while try session.step() { state.sessions.append(try StateRows.session(session)) }
-            try addKeys(to: &state, replica)
-            (state.work, state.tombstones) = try StateRows.resident(of: replica, found, connection)
-            return WholeCheckpoint(point: found.point, state: state)
+            guard let replica = try group(id)?.replica, var whole = try checkpointWithoutKeys(replica) else {
+                return nil
+            }
+            try forEachKey(of: replica) { whole.state.keys.append($0) }
+            return whole
         }
+    }
+
+    /// The same in encoded form.
+    func encodedCheckpoint(of id: GroupID) throws(JournalError) -> EncodedCheckpoint? {
+        try reading { () throws(JournalError) in
+            guard let replica = try group(id)?.replica, let whole = try checkpointWithoutKeys(replica) else {
+                return nil
+            }
+            let bytes = try whole.state.encoded { add throws(JournalError) in try forEachKey(of: replica, add) }
+            return EncodedCheckpoint(point: whole.point, bytes: bytes, digest: Checksum.xxh64(bytes, seed: 0))
+        }
+    }
+
+    private func checkpointWithoutKeys(_ replica: Int64) throws(JournalError) -> WholeCheckpoint? {
+        let found = try checkpointRow(replica)
+        guard found.point.index > .zero else { return nil }
+        var state = ShardCheckpoint(
+            index: found.point.index, term: found.point.term, checksum: found.point.checksum,
+            forgottenOpened: found.forgottenOpened, keysForgottenThrough: found.keysForgottenThrough,
+            meta: found.meta)
+        let entity = try connection.prepare(
+            "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica)")
+        while try entity.step() { state.entities.append(try StateRows.entity(entity, replica, path: path)) }
+        let session = try connection.prepare(
+            "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
+        while try session.step() { state.sessions.append(try StateRows.session(session)) }
+        state.ordersKeys = try hasKeyAnswers(replica)
+        (state.work, state.tombstones) = try StateRows.resident(of: replica, found, connection)
+        return WholeCheckpoint(point: found.point, state: state)
     }
 
     /// Checks that a replica's rows of work and of erased entities are sound and complete.

@@ -348,7 +348,9 @@ final class Verifier {
             found.keys += try count(StateRows.keyColumns, "request_keys", replica) { row throws(JournalError) in
                 _ = try StateRows.key(row, replica)
             }
-            do throws(JournalError) { found.keys += try reader.verifyKeyAnswers(of: replica) } catch { found.note(error) }
+            do throws(JournalError) { found.keys += try reader.verifyKeyAnswers(of: replica) } catch {
+                found.note(error)
+            }
         }
     }
 

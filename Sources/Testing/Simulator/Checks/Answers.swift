@@ -121,7 +121,7 @@ extension Simulation {
 
     private func failed(_ number: Int, _ operation: Caller.OpenOperation, _ failure: RequestFailure) {
         log("caller \(number) gets: \(failure.failure.message)")
-        let outcome: Operation.Outcome = failure.outcome == .unknown ? .unknown : .notCommitted
+        var outcome: Operation.Outcome = failure.outcome == .unknown ? .unknown : .notCommitted
         switch failure.failure.code {
         case .conflict:
             guard operation.isConflict else {
@@ -131,6 +131,8 @@ extension Simulation {
         // Another caller of the same program has received an answer since.
         case .alreadyAcknowledged where operation.isConflict, .sessionExpired where operation.isConflict: break
         case .sessionExpired where operation.hasForgedEpoch: break
+        // An earlier attempt may have taken effect.
+        case .sessionExpired where operation.firstSentAfter != nil: outcome = .unknown
         case .alreadyAcknowledged:
             return fail(
                 "the open request of caller \(number) counts as acknowledged: \(operation.request?.description ?? "")")

@@ -212,6 +212,7 @@ extension Simulation {
         }
         for shard in watch.directory.shards where violation == nil {
             checkIDs(shard.group)
+            if !scenario.keyWindows.isEmpty { checkKeyWindows(shard.group) }
             for floor in FormatVersion.oldest...FormatVersion.newest { checkReplay(shard.group, floor: floor) }
         }
         if violation == nil { checkErasures() }

@@ -41,6 +41,8 @@ struct Caller {
         var message: EncodedMessage?
         /// The request id of the newest attempt; nil for a read.
         var request: RequestID?
+        /// As in `EntityCommand`, for a key that the shard may forget.
+        var firstSentAfter: LogIndex?
         /// Whether it reuses a request id with another payload, which must be refused.
         var isConflict = false
         /// Whether its session has an epoch that no shard assigned, as from a wrong clock.
@@ -150,6 +152,7 @@ extension Simulation {
         if case .increment = action, !callers[number].usesSession {
             callers[number].keys += 1
             operation.request = .key(Array("caller-\(number)-\(callers[number].keys)".utf8))
+            if !scenario.keyWindows.isEmpty { operation.firstSentAfter = group(of: operation).map(watch.end) ?? .zero }
         } else if case .increment = action, isChaos, chance(1, of: 30) {
             operation.hasForgedEpoch = true
             operation.request = .session(
@@ -183,12 +186,13 @@ extension Simulation {
     private func request(for operation: Caller.OpenOperation) -> Request {
         switch operation.action {
         case .increment(let by):
-            .command(
-                EntityCommand(
-                    kind: operation.kind, entity: operation.entity, name: operation.message?.name ?? "increment",
-                    payload: operation.message?.payload ?? Array("{\"by\":\(by)}".utf8), request: operation.request))
+            var command = EntityCommand(
+                kind: operation.kind, entity: operation.entity, name: operation.message?.name ?? "increment",
+                payload: operation.message?.payload ?? Array("{\"by\":\(by)}".utf8), request: operation.request)
+            command.firstSentAfter = operation.firstSentAfter
+            return .command(command)
         case .read:
-            if let history = operation.history {
+            return if let history = operation.history {
                 .history(
                     EntityHistory(
                         kind: operation.kind, entity: operation.entity, after: history.after, limit: history.limit,

@@ -23,6 +23,8 @@ struct OperatorTasks {
         case erase(Int)
         /// Activates the newest version of the kind's code for a shard, whatever most of its nodes run.
         case activate(shard: UInt32)
+        /// Sets a shard's key window, in seconds.
+        case rememberKeys(shard: UInt32, Int64)
         /// Rebuilds an entity on one node, while it gets commands, messages and timers.
         case rebuild([UInt8], GroupID, NodeID)
     }
@@ -67,6 +69,7 @@ extension Simulation {
         startCallers()
         startReaders(readersWanted)
         startErasures()
+        startKeyWindows()
         startFaults()
         boot(founder, node: NodeID(1)) { $0.found(name: "node-1", address: address(of: founder)) }
         for _ in 1..<scenario.nodes { joinNewHost() }
@@ -130,6 +133,10 @@ extension Simulation {
             return .shard(
                 ShardQuestion(
                     kind: runtime.name, shard: shard, topic: .activate(version: runtime.version, isDryRun: false)))
+        case .rememberKeys(let shard, let seconds):
+            var question = ShardQuestion(kind: runtime.name, shard: shard, topic: .code)
+            question.keyWindow = try? KeyWindowChange(seconds: seconds, keepsLonger: false)
+            return .shard(question)
         case .rebuild(let entity, let group, let node):
             return .cluster(.replica(ReplicaInquiry(node: node, group: group, question: .remake([entity]))))
         case .register(let shards):
@@ -162,7 +169,7 @@ extension Simulation {
             switch goal {
             case .join(let number): joined(hosts[number], body)
             case .status: settled(body)
-            case .register, .remove, .move, .erase, .activate, .rebuild: break
+            case .register, .remove, .move, .erase, .activate, .rememberKeys, .rebuild: break
             }
         case .failed(let failure) where failure.outcome == .invalid:
             // The directory refused the task, which may be obsolete.

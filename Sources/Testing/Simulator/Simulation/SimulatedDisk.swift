@@ -126,7 +126,8 @@ struct SimulatedDisk {
                 key: request.key.flatMap { key in
                     guard let tables = groups[id]?.tables,
                         let row = tables.keys[KeyName(entity: request.entity, key: key)],
-                        row.reply.index > tables.keysForgottenThrough
+                        row.reply.index > tables.keysForgottenThrough,
+                        request.keyCandidates?.contains(row.reply.index) ?? true
                     else { return nil }
                     return row.reply
                 }, isPart: found.isPart)
@@ -212,6 +213,10 @@ struct SimulatedDisk {
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
             (shard.work, shard.tombstones) = (Array(tables.work.values), tables.tombstones.sortedValues)
+            var keys = KeyIndex(tables.checkpoint(at: group.base.index))
+            // As after an upgrade, so that new keys wait for the disk, too.
+            if group.base.index.rawValue % 2 == 1 { keys.unlistedThrough = group.base.index }
+            shard.keyIndex = RestoredKeyIndex(keys)
             recovered.append(
                 RecoveredGroup(
                     descriptor: group.descriptor, log: log, shard: shard,

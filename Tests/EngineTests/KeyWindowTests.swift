@@ -1,0 +1,132 @@
+import HoldfastDirectory
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
+import Testing
+
+@testable import HoldfastEngine
+
+@Suite struct KeyWindowTests {
+    private func increment(_ key: String, by: Int64 = 1, revision: UInt64? = nil) -> Request {
+        .command(
+            EntityCommand(
+                kind: Counter.kind, entity: [97], name: "increment", payload: Array(#"{"by":\#(by)}"#.utf8),
+                request: .key(Array(key.utf8)), expectedRevision: revision))
+    }
+
+    private func question(seconds: Int64? = nil, keepsLonger: Bool = false) throws -> Request {
+        var question = ShardQuestion(kind: Counter.kind, shard: 0, topic: .code)
+        question.keyWindow = try seconds.map { try KeyWindowChange(seconds: $0, keepsLonger: keepsLonger) }
+        return .shard(question)
+    }
+
+    private func keys(on node: LoneNode) throws -> ShardKeys? {
+        (try node.document(node.ask(question())) as ShardCode).keys
+    }
+
+    private func failure(_ request: Request, on node: LoneNode) -> RequestFailure? {
+        let token = node.ask(request)
+        return if case .failed(let failure)? = node.responses[token] { failure } else { nil }
+    }
+
+    @Test func `a repeated reply, refusal or mismatch is marked, and equals the first`() throws {
+        let node = try LoneNode()
+        for request in [increment("a"), increment("b", by: .max), increment("c", revision: 9)] {
+            let tokens = [node.ask(request), node.ask(request)]
+            #expect(tokens.map { node.responses[$0]?.isReplayed } == [false, true])
+            #expect(node.responses[tokens[0]] == node.responses[tokens[1]])
+        }
+        node.turn { engine in for token in [101, 102] as [UInt64] { engine.request(increment("d"), token: token) } }
+        #expect(node.responses[101]?.isReplayed == false && node.responses[102]?.isReplayed == true)
+    }
+
+    @Test(arguments: [3, 4] as [UInt16]) func `only clients and peers of wire version 4 get the mark`(version: UInt16)
+        throws
+    {
+        let node = try LoneNode()
+        _ = node.ask(increment("a"))
+        var frame = ByteWriter()
+        frame.write(UInt64(1))
+        frame.write(increment("a"))
+        try node.turnThrowing {
+            $0.clientConnected(ClientID(1), name: nil, version: version)
+            try $0.received(frame.bytes, from: ClientID(1))
+        }
+        var reader = ByteReader(Array(try #require(node.clientFrames.last).dropFirst(8)))
+        #expect(try reader.readResponse().isReplayed == (version == 4))
+
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, version: UInt32(version))
+        let other = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm == nil })
+        cluster.ask(increment("a"), at: other.node)
+        try cluster.deliver()
+        let token = cluster.ask(increment("a"), at: other.node)
+        try cluster.deliver()
+        #expect(cluster.responses[token]?.isReplayed == (version == 4))
+    }
+
+    @Test func `a window that any node is given reaches every replica, and outlasts the owner`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let owner = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm != nil })
+        let other = try #require(cluster.engines.first { $0 !== owner })
+        cluster.ask(try question(seconds: 3_600), at: other.node)
+        try cluster.deliver()
+        cluster.kill(owner.node.rawValue)
+        try cluster.pass(.seconds(3))
+        for engine in cluster.running { #expect(engine.replica(GroupID(1))?.shard?.keyWindow == .seconds(3_600)) }
+    }
+
+    @Test func `a program only lengthens the window, and an operator also shortens it`() throws {
+        let node = try LoneNode()
+        #expect(try keys(on: node) == ShardKeys(window: .seconds(600), count: 0, max: 100_000_000))
+        for (seconds, keepsLonger, result) in [(900, true, 900), (700, true, 900), (700, false, 700), (800, true, 800)]
+        {
+            #expect(failure(try question(seconds: Int64(seconds), keepsLonger: keepsLonger), on: node) == nil)
+            #expect(try keys(on: node)?.rememberSeconds == Int64(result))
+        }
+    }
+
+    @Test func `keysRememberedFor sets the window, which an operator can only lengthen`() throws {
+        var settings = EngineSettings()
+        settings.shard.keysRememberedFor = .seconds(86_400)
+        let node = try LoneNode(settings: settings)
+        #expect(try keys(on: node)?.rememberSeconds == 86_400)
+        #expect(failure(try question(seconds: 60), on: node)?.failure.message.contains("keysRememberedFor") == true)
+        #expect(failure(try question(seconds: 90_000), on: node) == nil)
+        let end = node.now + .seconds(5)
+        try node.pass(.seconds(6)) { node.now > end }
+        #expect(try keys(on: node)?.rememberSeconds == 90_000)
+    }
+
+    @Test func `no window is set while a node of release 0.3 may be a member`() throws {
+        var settings = EngineSettings()
+        settings.formats = FormatVersion.oldest...FormatVersion.third
+        settings.shard.keysRememberedFor = .seconds(86_400)
+        let node = try LoneNode(settings: settings)
+        #expect(failure(try question(seconds: 90_000), on: node)?.failure == .keyWindowNeedsFinalize)
+        #expect(try keys(on: node) == ShardKeys(window: .seconds(600), count: 0, max: 1_000_000))
+        #expect(try question(seconds: 1).spoken(in: 3) == nil)
+    }
+
+    @Test func `a problem comes at half of the bound, and ends on an idle shard once its keys are old`() throws {
+        var settings = EngineSettings()
+        settings.shard.keysMax = 10
+        (settings.shard.memory.keysMin, settings.shard.memory.keysPerBucket) = (1, 1)
+        settings.shard.memory.keysFor = .seconds(10)
+        let node = try LoneNode(settings: settings)
+        func problems() -> [ProblemType?] {
+            node.turn { $0.findProblems(adding: []) }
+            return node.engine.problems.map(\.type)
+        }
+        var seen: [[ProblemType?]] = []
+        for number in 1...10 {
+            _ = node.ask(increment("\(number)"))
+            seen.append(problems())
+        }
+        #expect(seen == Array(repeating: [], count: 4) + Array(repeating: [.keysHigh], count: 5) + [[.keysFull]])
+        #expect(failure(increment("11"), on: node)?.failure.code == .overloaded)
+        #expect(node.engine.health.keys[Counter.kind].map { $0 == (10, 1) } == true)
+        try node.pass(.seconds(20)) { problems().isEmpty }
+    }
+}

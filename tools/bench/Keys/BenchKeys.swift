@@ -1,0 +1,126 @@
+import Foundation
+import Holdfast
+import HoldfastEngine
+import HoldfastJournal
+import HoldfastPrimitives
+import HoldfastRaft
+import HoldfastShards
+
+/// Gives a node many idempotency keys, and sends it commands with new ones, for tools/measure.
+@main struct BenchKeys {
+    private static let (entityCount, callers) = (1_000, 256)
+    private static let usage = "usage: BenchKeys fill FOLDER KEYS | load ADDRESS SECONDS | recall ADDRESS KEYS"
+
+    static func main() async {
+        do {
+            let words = CommandLine.arguments.dropFirst()
+            guard words.count == 3, let number = Int(words[3]), number > 0 else { throw Failure(.malformed, usage) }
+            switch words[1] {
+            case "fill": try fill(words[2], keys: number)
+            case "load": try await load(words[2], seconds: number)
+            case "recall": try await recall(words[2], keys: number)
+            default: throw Failure(.malformed, usage)
+            }
+        } catch {
+            FileHandle.standardError.write(Data("\(error)\n".utf8))
+            exit(1)
+        }
+    }
+
+    private static func entity(_ number: Int) -> String { "bench-\(number % entityCount)" }
+
+    /// As long as a UUID.
+    private static func key(_ number: Int) -> String { UniqueID(high: 0, low: UInt64(number)).description }
+
+    /// Replaces the counters of a stopped cluster of one node by checkpoints with these keys, remembered for 35 days.
+    /// The journal's own code writes them, as for a new replica.
+    private static func fill(_ folder: String, keys: Int) throws {
+        let file = try JournalFile.open(directory: folder)
+        let shards = try file.recover().groups.filter { $0.descriptor.kind == Counter.kind }
+        let homes = try (0..<entityCount).map { try EntityID(entity($0)).shard(of: shards.count) }
+        for shard in shards {
+            let (group, term) = (shard.descriptor.group, shard.log.term)
+            var index = shard.log.entries.last?.index ?? shard.log.base.index
+            var (rows, buckets): ([KeyRow], [String]) = ([], [])
+            func checkpoint(meta: String = "") -> ShardCheckpoint {
+                var state = ShardCheckpoint(
+                    index: index, term: term, checksum: 0, forgottenOpened: .min, keysForgottenThrough: .zero,
+                    meta: Array(meta.utf8))
+                (state.keys, state.ordersKeys) = (exchange(&rows, with: []), true)
+                return state
+            }
+            var unbucketed = 0
+            func endBucket() {
+                if unbucketed > 0 { buckets.append(#"{"through":\#(index),"count":\#(unbucketed),"newest":0}"#) }
+                unbucketed = 0
+            }
+            for number in 0..<keys where homes[number % entityCount] == shard.descriptor.number {
+                index = index.next
+                let reply = StoredReply(
+                    index: index, term: term, revision: UInt64(number / entityCount), fingerprint: .max / 3,
+                    outcome: CommandResult(json: Array("\(number / entityCount)".utf8)))
+                rows.append(
+                    KeyRow(
+                        entity: Array(entity(number).utf8), key: Array(key(number).utf8),
+                        recordedAt: WallTime(milliseconds: 1_700_000_000_000), reply: reply))
+                unbucketed += 1
+                if unbucketed == 4_096 { endBucket() }
+                guard rows.count == 65_536 else { continue }
+                var batch = WriteBatch()
+                batch.stage(group, checkpoint())
+                try file.write(batch)
+                try file.copyWAL(isIdle: true)
+            }
+            endBucket()
+            let list = buckets.joined(separator: ",")
+            let meta = #"{"newestKey":0,"keyBuckets":[\#(list)],"age":0,"now":0,"keyWindow":3024000000}"#
+            let point = SnapshotPoint(
+                index: index, term: term, checksum: 0, configuration: shard.descriptor.configuration)
+            var batch = WriteBatch()
+            batch.installSnapshot(group, at: point, checkpoint(meta: meta))
+            try file.write(batch)
+        }
+        while try file.reclaim() {}
+        try file.close()
+    }
+
+    /// Fails unless the node knows a sample of the keys from `fill`.
+    private static func recall(_ address: String, keys: Int) async throws {
+        let cluster = try await Cluster.connect(to: [address])
+        let counters = try await cluster.entities(Counter.self)
+        for number in stride(from: 0, to: keys, by: keys / 100 + 1) {
+            do throws(CommandError<Counter.Overflow>) {
+                try await counters[entity(number)].send(Counter.Increment(by: 1), requestID: key(number))
+            } catch {
+                // `fill` records another command.
+                if error.notCommitted?.code == .conflict { continue }
+                throw error
+            }
+            throw Failure(.malformed, "key \(number) was forgotten")
+        }
+        await cluster.close()
+    }
+
+    /// Prints the number of commands and their rate as JSON.
+    private static func load(_ address: String, seconds: Int) async throws {
+        let cluster = try await Cluster.connect(to: [address])
+        let counters = try await cluster.entities(Counter.self)
+        let (start, run) = (ContinuousClock.now, UniqueID.random().description.prefix(24))
+        let count = try await withThrowingTaskGroup(of: Int.self) { group in
+            for caller in 0..<callers {
+                group.addTask {
+                    var sent = 0
+                    while .now - start < .seconds(seconds) {
+                        let number = sent * callers + caller
+                        try await counters[entity(number)].send(Counter.Increment(by: 1), requestID: "\(run)\(number)")
+                        sent += 1
+                    }
+                    return sent
+                }
+            }
+            return try await group.reduce(0, +)
+        }
+        print("[\(count), \(Double(count) / ((.now - start) / .seconds(1)))]")
+        await cluster.close()
+    }
+}
