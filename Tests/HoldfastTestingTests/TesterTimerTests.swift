@@ -1,0 +1,15 @@
+import Holdfast
+import HoldfastTesting
+import Testing
+
+@Suite struct TesterTimerTests {
+    @Test func `a timer that gives way to a pending one does so in the tester too`() throws {
+        let counter = EntityTester<Counter>()
+        try counter.send(Counter.Add(by: 1, expiresIn: 60))
+        let first = counter.timers
+        try counter.send(Counter.Add(by: 1, expiresIn: 5))
+        #expect(counter.timers == first)
+        try counter.fire("expiry")
+        #expect(counter.state.balance == 0 && counter.timers.isEmpty)
+    }
+}
