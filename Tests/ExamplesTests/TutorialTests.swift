@@ -10,7 +10,7 @@ import Testing
     private static let replacements = [
         #"program: builtProgram("Bank")"#: #"program: builtProgram("holdfast-examples")"#,
         #""Bank", kinds: [BankAccount.self])"#:
-            #""Bank", kinds: [BankAccount.self, Order.self], effects: effects, readModels: readModels)"#,
+            #""Bank", kinds: [BankAccount.self, Order.self] + counters, effects: effects, readModels: readModels)"#,
         "async {\n        await HoldfastProgram(name: \"Bank\"": "async … await HoldfastProgram(name: \"Bank\"",
         #"NodeConfiguration(dataDirectory: "data")"#: "configuration",
     ]

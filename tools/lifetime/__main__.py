@@ -25,7 +25,7 @@ def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="tools/test-lifetime",
         description=__doc__,
-        epilog="HOLDFAST_PROGRAMS names a folder with the programs BankBefore and Bank; else they are built.",
+        epilog="HOLDFAST_PROGRAMS names a folder with the programs BankBefore, Bank and holdfast; else they are built.",
     )
     add = parser.add_argument
     add("seeds", nargs="*", type=_seeds, metavar="SEED|FIRST-LAST")
@@ -59,7 +59,7 @@ def _programs() -> Path:
     if folder := os.environ.get("HOLDFAST_PROGRAMS"):
         return Path(folder)
     root = Path(__file__).parent.parent.parent
-    for name in ("BankBefore", "Bank"):
+    for name in ("BankBefore", "Bank", "holdfast"):
         subprocess.run(["swift", "build", "-c", "release", "--product", name], cwd=root, check=True)
     return root / ".build" / "release"
 

@@ -4,10 +4,11 @@ import functools
 import time
 from datetime import UTC, datetime
 
-from . import books, claims
+from . import books, claims, counters, questions
 from .cluster import Node, query
 from .descriptions import DESCRIPTIONS, difference
 from .life import Life, Moment
+from .model import Entity
 from .workers import Worker
 
 # What a journal may have beyond its entries, states and keys: tables, indexes, and rows that are deleted in bulk.
@@ -26,14 +27,18 @@ def audit(life: Life) -> Moment:
     cut = life.model.note_rest(time.monotonic())
     quiet_since = datetime.now(UTC)
     life.judge.eventually("orders", lambda: books.orders(life, awaits_timers=False))
-    for kind in ("account", "order"):
+    for kind in ("account", "order", *(["counter"] if life.cluster.is_upgraded else [])):
         life.judge.eventually("feed", functools.partial(books.feeds, life, kind), life.judge.patience / 6)
+    balances: dict[Entity, int] = {}
+    if life.cluster.is_upgraded:
+        counters.check(life)
+        balances = questions.check(life)
     claims.choices_are_kept(life)
     # The shards' clocks may differ a little from ours, so the moment needs a margin on both sides.
     time.sleep(max(0, 0.4 - (datetime.now(UTC) - quiet_since).total_seconds()))
     middle = quiet_since + (datetime.now(UTC) - quiet_since) / 2
     claims.nothing_has_moved(life, replicas)
-    life.moments.append(Moment(middle.isoformat(timespec="milliseconds").replace("+00:00", "Z"), cut))
+    life.moments.append(Moment(middle.isoformat(timespec="milliseconds").replace("+00:00", "Z"), cut, balances))
     return life.moments[-1]
 
 
@@ -75,6 +80,7 @@ def _disk_excess(life: Life, node: Node) -> str | None:
         size = len(command.entity.id) + len(str(command.body))
         predicted += 2 * settings.key_bytes + 100 + (size + 50 if command.name == "place" else 0)
         predicted += size if command.receipt is None or command.receipt.entry >= first else 0
+    predicted += sum(200 * load.lines for load in life.model.loads)
     [(used,)] = query(
         node.journal, "SELECT (page_count - freelist_count) * 4096 FROM pragma_page_count, pragma_freelist_count"
     )
@@ -85,7 +91,7 @@ def _disk_excess(life: Life, node: Node) -> str | None:
     if settings.retain is not None and settings.checkpoint_entries and not life.cluster.commands_killed:
         most = settings.retain + 2 * settings.checkpoint_entries
         for shard, (first, last) in held.items():
-            if shard.startswith(("account", "order")) and last - first > most:
+            if shard.startswith(("account", "order", "counter")) and last - first > most:
                 return f"{node.name} keeps entries {first} to {last} of {shard}, which every consumer has read"
     return None
 
@@ -107,6 +113,8 @@ def await_copies(life: Life) -> None:
 def last_audit(life: Life) -> None:
     """Also stops everything, and looks at the files."""
     life.judge.eventually("orders", lambda: books.orders(life, awaits_timers=True))
+    if life.cluster.is_upgraded:
+        life.judge.eventually("counters", lambda: counters.unexpired(life))
     audit_followers(life)
     life.cluster.look("journal verify")
     for worker in life.workers:

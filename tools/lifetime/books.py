@@ -26,15 +26,22 @@ EVENTS = {
     "close": {"closed"},
     "place": {"placed"},
     "pay": {"paid"},
+    "increment": {"incremented"},
+    "add": {"incremented"},
+    "set": {"incremented"},
 }
 
 
 def states(life: Life, kind: str) -> dict[Entity, Any]:
+    return {entity: row["state"] for entity, row in listed(life, kind).items()}
+
+
+def listed(life: Life, kind: str) -> dict[Entity, Any]:
     found: dict[Entity, Any] = {}
     after = ""
     while True:
         page = life.cluster.get(f"/v1/entities/{kind}?limit=1000{after}")
-        found |= {Entity(kind, entity["id"]): entity["state"] for entity in page["entities"]}
+        found |= {Entity(kind, entity["id"]): entity for entity in page["entities"]}
         if page["next"] is None:
             return found
         after = f"&after={urllib.parse.quote(page['next'], safe='')}"
@@ -133,6 +140,13 @@ def _history(model: Model, entity: Entity, events: list[Any], is_whole: bool) ->
     if any(later - earlier not in (0, 1) for earlier, later in itertools.pairwise(revisions)):
         return f"the revisions of {entity} are {revisions[:100]}"
     if not is_whole or any(command.outcome is Outcome.UNKNOWN for command in model.history(entity)):
+        return None
+    if entity.kind == "counter":
+        sums = itertools.accumulate(event["data"]["by"] for event in events)
+        sum_at = dict(zip(revisions, sums, strict=True))
+        for command in model.history(entity):
+            if command.receipt and (found := sum_at.get(command.receipt.revision)) != command.balances[1]:
+                return f"{command} has left {command.balances[1]}, and the events make {found}"
         return None
     if entity.kind == "order":
         types = [event["type"] for event in events]

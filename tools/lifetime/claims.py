@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from .cluster import Node
+from .gateway import Answer
 from .life import Life
 from .model import Entity
 from .processes import at_once
@@ -42,7 +43,7 @@ def every_node_answers(life: Life) -> None:
     """A command for each shard of the accounts, and a list of the orders, which asks all their shards."""
 
     def ask(node: Node) -> None:
-        open_shards = dict(life.probes)
+        open_shards, replayed = dict(life.probes), list[Answer]()
 
         def problem() -> str | None:
             for shard, account in list(open_shards.items()):
@@ -50,6 +51,11 @@ def every_node_answers(life: Life) -> None:
                 answer = life.customers.send_once(account, "deposit", {"cents": 1}, key, node.gateway)
                 if answer.status != 200:
                     return f"the cluster is settled, and {node.name} answers for {shard}: {answer}"
+                # Only a node's own retry explains it, so it must not go on.
+                if answer.is_replayed:
+                    replayed.append(answer)
+                    life.judge.expect("replays", len(replayed) < 3, f"{node.name} answers new keys with {answer}")
+                    return f"{node.name} has retried a command for {shard}"
                 del open_shards[shard]
             answer = node.gateway.get("/v1/entities/order?prefix=none")
             return None if answer.status == 200 else f"the cluster is settled, and {node.name} lists orders: {answer}"
@@ -85,6 +91,7 @@ def nothing_is_left_of(life: Life, entity: Entity) -> None:
 
 def erased_ids_are_gone(life: Life, *more_folders: str) -> None:
     erased = [entity for entity in life.model.erasures if not life.model.may_be_named(entity)]
+    erased += [entity for load in life.model.loads for entity in load.erased]
 
     def problem() -> str | None:
         traces = _traces(erased, [*(node.folder for node in life.cluster.nodes), *more_folders])
@@ -110,6 +117,10 @@ def choices_are_kept(life: Life) -> None:
         handlers = life.cluster.get("/v1/effects")["handlers"]
         if [handler["paused"] for handler in handlers] != [life.is_paused]:
             return f"receipts were {'paused' if life.is_paused else 'not paused'}, and the list has {handlers}"
+        for kind in life.cluster.get("/v1/kinds")["kinds"] if life.cluster.is_upgraded else []:
+            windows = {shard.get("keys", {}).get("rememberSeconds") for shard in kind["shards"]}
+            if not windows <= (possible := life.model.possible_key_windows(kind["kind"])):
+                return f"keys of {kind['kind']} must be remembered for {possible} seconds, and its shards say {windows}"
         return None
 
     life.judge.eventually("operator-choices", problem)

@@ -20,7 +20,7 @@ from .verdict import Judge
 
 NODES_MAX = 7
 # Exit codes.
-UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED = 69, 74, 75, 76
+USAGE, REFUSED, UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED = 64, 65, 69, 74, 75, 76
 
 
 def query(database: str, statement: str, *arguments: object) -> list[Any]:
@@ -123,7 +123,8 @@ class Cluster:
     # Commands
 
     def line(self, command: str, *words: object, program: str | None = None) -> list[str]:
-        return [program or self.program(is_upgraded=True), *command.split(), *map(str, words)]
+        usual = "bin/holdfast" if command.startswith("counter ") else self.program(is_upgraded=True)
+        return [program or usual, *command.split(), *map(str, words)]
 
     def _execute(self, words: Sequence[str], interruption: Interruption | None = None) -> Result:
         return execute(words, 2 * self.judge.patience, interruption)
@@ -131,11 +132,11 @@ class Cluster:
     def connection(self) -> list[str]:
         return ["--connect", self.addresses]
 
-    def run(self, command: str, *words: object) -> Result:
+    def run(self, command: str, *words: object, interruption: Interruption | None = None) -> Result:
         """One attempt."""
         line = self.line(command, *words)
-        self.judge.note(shlex.join(line))
-        return self._execute(line)
+        self.judge.note(interruption.applied_to(shlex.join(line)) if interruption else shlex.join(line))
+        return self._execute(line, interruption)
 
     def look(self, command: str, *words: object, program: str | None = None) -> Result:
         """Asks the cluster something, until it answers."""
@@ -146,11 +147,7 @@ class Cluster:
     def attempt(self, command: str, *words: object) -> Result:
         """One attempt, which may be killed or paused half-way."""
         interruption, self.interruption = self.interruption, None
-        if interruption is None:
-            return self.run(command, *words)
-        line = self.line(command, *words)
-        self.judge.note(interruption.applied_to(shlex.join(line)))
-        result = self._execute(line, interruption)
+        result = self.run(command, *words, interruption=interruption)
         self.commands_killed += result.code == -signal.SIGKILL
         return result
 
@@ -196,6 +193,11 @@ class Cluster:
 
         self.judge.eventually("any-node-answers", problem)
         return found[0]
+
+    def terms(self) -> dict[str, int | None]:
+        """As one node knows them; none if it does not answer."""
+        answer = self.any_gateway().get("/v1/cluster")
+        return {shard["shard"]: shard.get("term") for shard in answer.body["shards"]} if answer.status == 200 else {}
 
     def members(self) -> list[Any]:
         return [member for member in self.status()["members"] if member["status"] != "removed"]

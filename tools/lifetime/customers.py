@@ -55,7 +55,7 @@ class Customers:
                 Outcome.DONE,
             )
         elif answer.status == 422:
-            command.outcome = Outcome.REFUSED
+            command.reply, command.outcome = answer.body["error"]["refusal"], Outcome.REFUSED
             self.judge.expect("commands-answered", command.name != "deposit", f"{command}: {answer}")
         elif answer.says_nothing_happened:
             command.outcome = Outcome.NOTHING
@@ -65,12 +65,45 @@ class Customers:
 
     def repeat(self, command: Command) -> None:
         """Sends an answered command again."""
+        is_upgraded = self.cluster.is_upgraded
         answer = self._until_certain("POST", self._path(command), command.body, command.key, insists=True)
         is_same = answer.status == 200 and (receipt_of(answer.body), answer.body["reply"]) == (
             command.receipt,
             command.reply,
         )
         self.judge.expect("commands-answered", is_same or answer.code == "erased", f"{command}, sent again: {answer}")
+        if is_same and is_upgraded:
+            self.judge.expect("replays", answer.is_replayed, f"{command}, sent again: {answer}")
+
+    def batch(self, commands: list[Command]) -> list[Answer]:
+        """One attempt. If it fails as a whole, that is the answer to each command."""
+        requests = [
+            {**each.entity._asdict(), "command": each.name, "payload": each.body, "key": each.key} for each in commands
+        ]
+        answer = self._call(self.cluster.any_gateway(), "POST", "/v1/batch", {"requests": requests}, None)
+        if answer.status != 200:
+            return [answer] * len(commands)
+        results = answer.body["results"]
+        if len(results) != len(commands):
+            self.judge.fail("batches", f"{len(commands)} requests have {len(results)} results")
+        return [Answer(result["status"], result["body"], result.get("replayed", False)) for result in results]
+
+    def send_together(self, commands: list[Command]) -> bool:
+        """Repeats the unsettled ones in further batches. Returns whether the first batch has settled all."""
+        limit, is_first = time.monotonic() + self.judge.patience, True
+        while True:
+            answers = list(zip(commands, self.batch(commands), strict=True))
+            commands = []
+            for command, answer in answers:
+                if answer.is_in_doubt or answer.says_nothing_happened:
+                    self.judge.expect("batches", time.monotonic() < limit, f"{command} is still answered with {answer}")
+                    commands.append(command)
+                else:
+                    self.conclude(command, answer)
+            if not commands:
+                return is_first
+            is_first = False
+            time.sleep(random.uniform(0.02, 0.2))
 
     def erase(self, entity: Entity, *, insists: bool) -> bool:
         """Returns whether the answer says that nothing is left."""

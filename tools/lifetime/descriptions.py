@@ -7,6 +7,7 @@ from . import books
 from .cluster import query
 from .gateway import path_of
 from .life import Life
+from .model import METERS
 
 Answers = dict[str, Any]
 
@@ -54,6 +55,19 @@ def one_balance(life: Life) -> Answers:
         "entity ask": life.cluster.look("entity ask", *account, "balance").json["reply"],
         "entity list": next((line["state"]["balance"] for line in listed if line["id"] == account.id), None),
         "a local read": local["state"]["balance"],
+    }
+
+
+def counter_sums(life: Life) -> Answers:
+    if not life.cluster.is_upgraded:
+        return {}
+    meters = [meter.id for meter in METERS]
+    prefix = ("--prefix", "meter")
+    return {
+        "the list": sum(each["balance"] for meter, each in books.states(life, "counter").items() if meter in METERS),
+        "counter get": sum(line["value"] for line in life.cluster.look("counter get", *meters).lines),
+        "counter sum": life.cluster.look("counter sum", *prefix).json["sum"],
+        "entity aggregate": life.cluster.look("entity aggregate", "counter", "--sum", "balance", *prefix).json["sum"],
     }
 
 
@@ -121,6 +135,7 @@ DESCRIPTIONS: list[Callable[[Life], Answers]] = [
     replicas,
     log_extents,
     one_balance,
+    counter_sums,
     one_history,
     consumers,
     waiting_effects,

@@ -16,6 +16,7 @@ class Answer:
     # 0 if the connection was refused, -1 if it broke after the request was sent.
     status: int
     body: Any
+    is_replayed: bool = False
 
     @property
     def code(self) -> str | None:
@@ -30,7 +31,7 @@ class Answer:
         return self.status in (-1, 504)
 
     def __str__(self) -> str:
-        return f"{self.status} {json.dumps(self.body, ensure_ascii=False)[:500]}"
+        return f"{self.status}{' replayed' * self.is_replayed} {json.dumps(self.body, ensure_ascii=False)[:500]}"
 
 
 def path_of(entity: Entity) -> str:
@@ -60,7 +61,8 @@ class Gateway:
             connection.close()
             return Answer(-1, repr(error))
         self._idle.put(connection)
-        return Answer(response.status, json.loads(text) if text.startswith(b"{") else text.decode())
+        is_replayed = response.getheader("Idempotent-Replayed") == "true"
+        return Answer(response.status, json.loads(text) if text.startswith(b"{") else text.decode(), is_replayed)
 
     def _connection(self) -> http.client.HTTPConnection:
         """One that the node has not closed, as a request on a closed one would be in doubt for no reason."""

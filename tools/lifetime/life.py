@@ -20,6 +20,8 @@ class Moment:
 
     time: str
     cut: Cut
+    # Of some entities that nobody erases, and that do not expire.
+    balances: dict[Entity, int]
 
 
 @dataclass
@@ -69,6 +71,8 @@ class Life:
         # Decides the details of the present step.
         self.dice = random.Random()
         self.is_troubled = False
+        # Whether the step stops no node, and moves and pauses no shard.
+        self.is_calm = False
         # An account in each shard.
         self.probes: dict[str, Entity] = {}
         # Both are of the present cluster, so a restore empties them.

@@ -12,9 +12,10 @@ from pathlib import Path
 
 from . import claims
 from .audit import audit, audit_followers, last_audit
+from .chores import CHORES, do_chore, set_key_window
 from .life import Crowd, Life
 from .model import CLOSED, Entity
-from .operations import OPERATIONS, UNTROUBLED
+from .operations import CALM, OPERATIONS, UNTROUBLED
 from .operations.copies import check_backups
 from .operations.entities import pause_or_resume_effects
 from .plan import Plan, Repertoire, Step
@@ -27,6 +28,7 @@ REPERTOIRE = Repertoire(
     operations={each.__name__: weight for each, weight in OPERATIONS.items()},
     traffic={each.__name__: weight for each, weight in VISITS.items()},
     troubles={each.__name__: weight for each, weight in TROUBLES.items()},
+    chores={each.__name__: weight for each, weight in CHORES.items()},
 )
 CUSTOMERS_OF_EACH_KIND = 2
 STEP_SECONDS_MIN = 1.0
@@ -35,6 +37,7 @@ STEP_SECONDS_MIN = 1.0
 def found(life: Life) -> None:
     cluster, settings = life.cluster, life.settings
     variables = {
+        "HOLDFAST_BANK_COUNTERS": "1",
         "HOLDFAST_EXAMPLES_WEBHOOK": life.receiver.url,
         "HOLDFAST_EXAMPLES_READ_MODELS": "models" if life.has_read_models else "",
     }
@@ -57,6 +60,8 @@ def found(life: Life) -> None:
         cluster.await_ready(node)
     for worker in life.workers:
         worker.begin()
+    if settings.key_window and cluster.is_upgraded:
+        set_key_window(life, "counter", settings.key_window)
     life.customers.send(Entity("account", CLOSED), "close", {})
     while len(life.probes) < settings.shards:
         account = Entity("account", f"probe{life.customers.number()}")
@@ -70,11 +75,14 @@ def take(life: Life, step: Step) -> None:
     troubles = [each for each in TROUBLES if each.__name__ == step.trouble and operation not in UNTROUBLED]
     visits = [each for each in VISITS if each.__name__ in step.traffic] * CUSTOMERS_OF_EACH_KIND
     life.dice, life.crowd, life.is_troubled = random.Random(step.seed), Crowd(), bool(troubles)
+    life.is_calm = operation in CALM and not troubles
     began = time.monotonic()
     for number, visit in enumerate(visits):
         life.crowd.customers.append(
             in_background(functools.partial(keep_visiting, life, visit, step.seed + number + 1))
         )
+    for chore in [each for each in CHORES if each.__name__ == step.chore]:
+        life.crowd.customers.append(in_background(functools.partial(do_chore, life, chore, step.seed - 2)))
     for trouble in troubles:
         life.crowd.trouble = in_background(functools.partial(trouble, life, random.Random(step.seed - 1)))
     time.sleep(0.2)

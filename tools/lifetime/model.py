@@ -6,6 +6,7 @@ something happened, the model allows both results.
 """
 
 import enum
+import itertools
 import math
 import threading
 from collections import defaultdict
@@ -15,6 +16,7 @@ from typing import Any, NamedTuple
 
 # This account is closed at the beginning, so transfers to it come back.
 CLOSED = "closed"
+DEFAULT_KEY_WINDOW_SECONDS = 600
 # An order with this time to pay outlives the test.
 NEVER_MILLISECONDS = 86_400_000
 
@@ -25,6 +27,10 @@ class Entity(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.kind}/{ascii(self.id)[1:-1]}"
+
+
+# Counters that are never erased, and never expire.
+METERS = [Entity("counter", f"meter{number}") for number in range(4)]
 
 
 class Receipt(NamedTuple):
@@ -54,6 +60,7 @@ class Command:
     finished: float = math.inf
     outcome: Outcome = Outcome.UNKNOWN
     receipt: Receipt | None = None
+    # Or the refusal.
     reply: Any = None
 
     @property
@@ -67,6 +74,11 @@ class Command:
             return self.cents
         return 0 if self.body.get("to") == CLOSED else -self.cents
 
+    @property
+    def balances(self) -> tuple[int, int]:
+        """Of a counter before and after it, by its reply."""
+        return (self.reply, self.body["to"]) if self.name == "set" else (self.reply - self.body["by"], self.reply)
+
     def __str__(self) -> str:
         place = f" at entry {self.receipt.entry} of {self.receipt.shard}" if self.receipt else ""
         return f"{self.name} of {self.entity} (key {(self.key or 'none')[:12]}, {self.outcome.value}{place})"
@@ -79,6 +91,28 @@ class Erasure:
     sent: float
     answered: float
     key: str | None = None
+
+
+@dataclass
+class Load:
+    """A file of increments for counters of its own. Its lines have no receipts, so it is placed by time."""
+
+    path: str
+    prefix: str
+    lines: int
+    # The lines that ask for a limit which they cannot keep.
+    refused: int
+    # What its counters hold in the end.
+    totals: dict[Entity, int]
+    erased: list[Entity] = field(default_factory=list)
+    finished: float = math.inf
+
+
+@dataclass
+class KeyWindow:
+    seconds: int
+    sent: float
+    finished: float = math.inf
 
 
 @dataclass(frozen=True)
@@ -126,12 +160,14 @@ class Model:
     cancelled: dict[int, float] = field(default_factory=dict)
     # The amounts of payments that a restore or a recovery has undone.
     payments_undone: set[int] = field(default_factory=set)
+    loads: list[Load] = field(default_factory=list)
+    key_windows: defaultdict[str, list[KeyWindow]] = field(default_factory=lambda: defaultdict(list))
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add(self, command: Command) -> None:
         with self.lock:
             self.commands[command.entity].append(command)
-            if "to" in command.body:
+            if command.name == "transfer":
                 self.transfers_to[command.body["to"]].append(command)
 
     def entities(self, kind: str) -> list[Entity]:
@@ -191,6 +227,12 @@ class Model:
     def has_timer(self, order: Entity) -> bool:
         """For an order whose only possible status is `placed`."""
         return self.history(order)[0].body["items"][0]["cents"] not in self.cancelled
+
+    def possible_key_windows(self, kind: str) -> set[int]:
+        possible = {DEFAULT_KEY_WINDOW_SECONDS}
+        for window in self.key_windows[kind]:
+            possible = {window.seconds} | (possible if window.finished == math.inf else set())
+        return possible
 
     def receipts_due(self) -> list[Command]:
         """Erased payments count, too: an erasure must wait for their effects."""
@@ -253,9 +295,15 @@ class Model:
             erasures[:] = [erasure for erasure in erasures if cut.has(erasure.receipt)]
         self.cancelled = {total: time for total, time in self.cancelled.items() if time < cut.began}
         for command in kept:
-            if command.finished > cut.began:
-                command.finished = math.inf
             self.add(command)
+        # Nothing says which counters of an erasure under way are gone.
+        self.loads = [load for load in self.loads if not load.erased or load.finished <= cut.began]
+        for windows in self.key_windows.values():
+            windows[:] = [window for window in windows if window.sent < cut.ended]
+        acts: list[Command | Load | KeyWindow] = [*kept, *self.loads, *itertools.chain(*self.key_windows.values())]
+        for act in acts:
+            if act.finished > cut.began:
+                act.finished = math.inf
         for entity in doubtful | erased:
             self._erase_in_copy(entity, entity in erased, cut, now)
 

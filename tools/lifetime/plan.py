@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Self
 
 WORKERS = ("alone", "crew", "piped", "shared", "web")
+KEY_WINDOWS = {"1s": 1, "10m": 600, "1h": 3_600, "35d": 35 * 86_400}
 
 
 @dataclass(frozen=True)
@@ -31,6 +32,9 @@ class Settings:
     event_bytes: int
     key_bytes: int
     workers: list[str]
+    # That of the counters.
+    key_window: str | None = None
+    keys_max: int | None = None
 
     @classmethod
     def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
@@ -71,24 +75,27 @@ class Settings:
             "--down-after-seconds": self.down_after_seconds,
             "--replace-after-seconds": self.replace_after_seconds,
             "--preferred-zone": self.preferred_zone,
+            "--keys-max": self.keys_max,
         }
         return [word for option, value in values.items() if value is not None for word in (option, str(value))]
 
 
 @dataclass(frozen=True)
 class Step:
-    """An operator does one thing, while customers send `traffic` and `trouble` strikes."""
+    """An operator does one thing, while customers send `traffic`, a colleague does a `chore`, and `trouble` strikes."""
 
     operation: str
     traffic: list[str]
     trouble: str | None
     # Decides the details, so that they stay the same when other steps are left out.
     seed: int
+    chore: str | None = None
 
     def __str__(self) -> str:
         traffic = f", during {' and '.join(self.traffic)}" if self.traffic else ""
         trouble = f", with {self.trouble}" if self.trouble else ""
-        return f"{self.operation}{traffic}{trouble}".replace("_", " ")
+        chore = f"; also {self.chore}" if self.chore else ""
+        return f"{self.operation}{traffic}{trouble}{chore}".replace("_", " ")
 
 
 @dataclass(frozen=True)
@@ -98,6 +105,7 @@ class Repertoire:
     operations: Mapping[str, int]
     traffic: Mapping[str, int]
     troubles: Mapping[str, int]
+    chores: Mapping[str, int]
 
 
 @dataclass(frozen=True)
@@ -122,7 +130,15 @@ class Plan:
         operations = draw(repertoire.operations, length)
         if settings.begins_with_earlier_release:
             operations[0] = "upgrade_holdfast"
-        return cls(seed, settings, [step(operation) for operation in operations])
+        steps = [step(operation) for operation in operations]
+        # These have dice of their own, so that a change of them leaves a seed's operations and troubles as they are.
+        dice = random.Random(f"keys {seed}")
+        keys_max = dice.choice([None, None if settings.begins_with_earlier_release else 1_000_000])
+        settings = dataclasses.replace(settings, key_window=dice.choice([None, *KEY_WINDOWS]), keys_max=keys_max)
+        dice = random.Random(f"chores {seed}")
+        chores = [draw(repertoire.chores, 1)[0] if dice.random() < 0.5 else None for _ in steps]
+        steps = [dataclasses.replace(step, chore=chore) for step, chore in zip(steps, chores, strict=True)]
+        return cls(seed, settings, steps)
 
     def to_json(self) -> str:
         return json.dumps(dataclasses.asdict(self), indent=1)

@@ -47,7 +47,7 @@ class Run:
     def _commands(self, failure: Breach) -> list[str]:
         """The operator's, and the last ones of customers to an entity that the failure names."""
         lines = (self.folder / "transcript.sh").read_text().splitlines()
-        names = re.findall(r"\b(?:account|order)/[a-z]+\d*-?", failure.message)
+        names = re.findall(r"\b(?:account|order|counter)/[a-z]+\d*-?", failure.message)
         named = [line for line in lines if line.startswith("curl") and any(name in line for name in names)]
         shown = set(named[-_CUSTOMER_LINES_MAX:])
         return [line for line in lines if line in shown or not line.startswith("curl")]

@@ -23,6 +23,7 @@ def _simpler(steps: list[Step]) -> Iterator[list[Step]]:
         size //= 2
     for index, step in enumerate(steps):
         variants = [dataclasses.replace(step, trouble=None)] if step.trouble else []
+        variants += [dataclasses.replace(step, chore=None)] if step.chore else []
         variants += [dataclasses.replace(step, traffic=[])] if step.traffic else []
         variants += [dataclasses.replace(step, traffic=[name]) for name in step.traffic if len(step.traffic) > 1]
         for variant in variants:

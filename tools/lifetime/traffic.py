@@ -1,17 +1,20 @@
 """What customers do while an operator works. Each function is one visit, which is repeated until a step ends."""
 
 import functools
+import itertools
 import random
 import time
 import unicodedata
 from collections.abc import Callable
 
 from . import claims
+from .customers import receipt_of
 from .life import Life
-from .model import CLOSED, NEVER_MILLISECONDS, Entity, Outcome
+from .model import CLOSED, METERS, NEVER_MILLISECONDS, Command, Entity, Outcome
 from .processes import at_once
 
 VETERAN = Entity("account", "veteran")
+RATES = [Entity("counter", f"rate{name}") for name in "ab"]
 Action = Callable[[], object]
 
 
@@ -127,7 +130,72 @@ def long_history(life: Life, dice: random.Random) -> None:
     time.sleep(dice.random() * size / 500_000)
 
 
-VISITS: dict[Callable[[Life, random.Random], None], int] = {payments: 3, guests: 4, orders: 2, long_history: 2}
+def _counter_command(dice: random.Random, counter: Entity) -> tuple[str, dict[str, int]]:
+    """Each `add` to a rate has an expiry, so that the model knows whether one is pending."""
+    if dice.random() < 0.15:
+        return "set", {"to": dice.randint(-20, 20)}
+    body = {"by": dice.randint(-10, 10)}
+    if counter in METERS and dice.random() < 0.3:
+        return "increment", body
+    body |= {name: limit for name, limit in (("min", -10), ("max", 10)) if dice.random() < 0.7}
+    return "add", body | ({} if counter in METERS else {"expiresIn": dice.randint(1, 2)})
+
+
+def _count(life: Life, dice: random.Random, counter: Entity) -> None:
+    life.customers.send(counter, *_counter_command(dice, counter), insists=dice.random() < 0.5)
+
+
+def _race_for_a_quota(life: Life, dice: random.Random) -> None:
+    quota, most, sent = Entity("counter", f"quota{life.customers.number()}-"), dice.randint(1, 5), list[Command]()
+    at_once(*[lambda: sent.append(life.customers.send(quota, "add", {"by": 1, "max": most}))] * 6)
+    grants = sum(command.outcome is Outcome.DONE for command in sent)
+    life.judge.expect("counters", grants == most, f"{quota} has granted {grants} of a quota of {most} to 6 callers")
+
+
+def meters(life: Life, dice: random.Random) -> None:
+    """Counters that last, rates that expire and are erased, and quotas. The earlier bank has none."""
+    if not life.cluster.is_upgraded:
+        return
+    counter = dice.choice([*METERS, *twins(life, "counter", f"rate{life.customers.number()}"), *RATES])
+    actions = [_count, _count, _count, _repeat, *([] if counter in METERS + RATES else [_erase])]
+    _count(life, dice, counter)
+    _visit(life, dice, [functools.partial(each, life, dice, counter) for each in actions], dice.randint(1, 3))
+    if dice.random() < 0.2:
+        _race_for_a_quota(life, dice)
+
+
+def batches(life: Life, dice: random.Random) -> None:
+    """Of counters and accounts together, and now and then the same again."""
+    if not life.cluster.is_upgraded:
+        return
+    customers, commands = life.customers, list[Command]()
+    for entity in dice.choices([*METERS, *RATES, *regulars(life)[:2]], k=dice.choice([1, 5, 30])):
+        name, body = _counter_command(dice, entity) if entity.kind == "counter" else ("deposit", {"cents": 1})
+        commands.append(customers.begin(entity, name, body, customers.new_key()))
+    terms = life.cluster.terms() if life.is_calm else {}
+    is_settled_at_once = customers.send_together(commands)
+    done = [(command, command.receipt) for command in commands if command.receipt]
+    for (first, one), (second, other) in itertools.combinations(done, 2):
+        # A failover may change the order, and a busy machine causes one now and then.
+        if is_settled_at_once and first.entity == second.entity and one.revision > other.revision:
+            is_excused = terms.get(one.shard) is None or terms[one.shard] != life.cluster.terms().get(one.shard)
+            life.judge.expect("batches", is_excused, f"in one batch, {first} came before {second}")
+    if dice.random() < 0.3:
+        for (command, receipt), answer in zip(done, customers.batch([each for each, _ in done]), strict=True):
+            if not answer.is_in_doubt and not answer.says_nothing_happened:
+                is_same = answer.status == 200 and receipt_of(answer.body) == receipt
+                life.judge.expect("batches", is_same, f"{command}, sent again in a batch: {answer}")
+                life.judge.expect("replays", answer.is_replayed, f"{command}, sent again in a batch: {answer}")
+
+
+VISITS: dict[Callable[[Life, random.Random], None], int] = {
+    payments: 3,
+    guests: 4,
+    meters: 2,
+    batches: 1,
+    orders: 2,
+    long_history: 2,
+}
 
 
 def keep_visiting(life: Life, visit: Callable[[Life, random.Random], None], seed: int) -> None:

@@ -39,3 +39,14 @@ OPERATIONS: dict[Operation, int] = {
 
 # These may not meet trouble: a copy of a folder is only recognized while the original's peers can see both.
 UNTROUBLED: set[Operation] = {files.put_back_a_copy, files.start_a_copy}
+
+# These stop no node, and move and pause no shard.
+CALM: set[Operation] = {
+    entities.wait,
+    entities.erase,
+    entities.rebuild_a_read_model,
+    entities.replace_a_consumer,
+    entities.cancel_a_timer,
+    entities.pause_or_resume_effects,
+    entities.park_and_drop_effects,
+}

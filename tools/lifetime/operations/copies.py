@@ -27,7 +27,7 @@ def _check_copy(life: Life, database: str, cut: Cut, trimmed: Mapping[str, int])
     columns = ("shard", "index", "id", "revision", "type", "data")
     rows = query(database, 'SELECT shard, "index", entity, revision, type, data FROM events')
     events = [dict(zip(columns, (*row[:-1], json.loads(row[-1])), strict=True)) for row in rows]
-    recorded = [each for kind in ("account", "order") for each in life.model.recorded(kind)]
+    recorded = [each for kind in ("account", "order", "counter") for each in life.model.recorded(kind)]
     for command, receipt in recorded:
         if (command.answered < cut.began and not cut.has(receipt)) or (command.sent > cut.ended and cut.has(receipt)):
             life.judge.expect(

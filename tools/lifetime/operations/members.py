@@ -7,6 +7,7 @@ import time
 
 from .. import claims
 from ..audit import audit, audit_followers, await_copies
+from ..chores import complete_loads
 from ..cluster import NODES_MAX, REMOVED, Node
 from ..life import Life
 from ..model import Cut
@@ -196,3 +197,4 @@ def begin_again(life: Life) -> None:
         worker.start()
     for name in ("balances", "revenue") if life.has_read_models else ():
         life.cluster.operate_on_files("projection rebuild", name)
+    complete_loads(life)
