@@ -7,6 +7,9 @@ extension EndToEnd {
     @Suite struct Readme {
         @Test(arguments: ReadmeScript.everywhere)
         func `the commands of the documents do what they say`(_ script: ReadmeScript) async throws {
+            guard Self.hasRedis || !script.lines.contains(where: { $0.hasPrefix("redis-server") }) else {
+                return print("Redis is not installed: \(script.testDescription) was not run.")
+            }
             try await Stage.run { stage in
                 let folder = stage.folder + "/work"
                 try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
@@ -124,6 +127,10 @@ extension EndToEnd {
                 }
                 """
         }
+
+        /// `tools/test` installs it where there is `apt-get`.
+        private static let hasRedis = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
+            .contains { FileManager.default.isExecutableFile(atPath: $0 + "/redis-server") }
 
         private static let taken: Int32 = 99
 

@@ -14,6 +14,9 @@ struct RunElsewhere {
         "tools/prepare": Self(file: "tools/test", words: "\ntools/prepare\n"),
         // Creates and builds a package, which takes minutes, so it is part of the long run.
         "holdfast init shop": Self(file: "tools/try-starter", words: "init shop --holdfast"),
+        // Takes half a minute.
+        "holdfast crash-test": Self(
+            file: "Tests/EndToEnd/CrashTestRunTests.swift", words: #""crash-test", "--seconds""#),
         // Needs the machine for itself, and is run to measure new figures.
         "tools/measure peers": Self(file: "tools/measure", words: "speed.peers"),
     ]
