@@ -43,7 +43,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'disk writes are stalled'
-          runbook: 'End the process that locks `journal.db`, or check the disk. If it is broken, replace the node.'
+          runbook: 'Check the machine''s load: a node without processor time cannot write either. Otherwise end the process that locks `journal.db`, or check the disk. If it is broken, replace the node.'
       - alert: HoldfastBacklogFull
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="backlog-full"})'
         for: 15s
@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: 'a shard refuses more timers, or more work for one receiver or handler'
           runbook: 'Repair the receiver or handler, or make room with `holdfast outbox drop`. For timers, cancel some.'
+      - alert: HoldfastKeysFull
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="keys-full"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'a shard has no room for more idempotency keys, and refuses commands with new ones'
+          runbook: 'Raise `--keys-max` if memory and disks have room, or remember keys for a shorter time with `holdfast kinds set`. After an upgrade, `holdfast cluster finalize` raises the default bound.'
       - alert: HoldfastOpenFiles
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="open-files"})'
         for: 15s
@@ -79,6 +86,13 @@ groups:
         annotations:
           summary: 'a disk has less than 1 GiB free'
           runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
+      - alert: HoldfastKeysHigh
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="keys-high"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a shard uses half of its room for idempotency keys'
+          runbook: 'Raise `--keys-max` if memory and disks have room, or remember keys for a shorter time with `holdfast kinds set`. After an upgrade, `holdfast cluster finalize` raises the default bound.'
       - alert: HoldfastWalHeld
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="wal-held"})'
         for: 2m
@@ -192,7 +206,7 @@ groups:
           summary: 'at this rate a disk is full within a day'
           runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 23 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|open-files|node-unreachable|replica-behind|disk-low|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 23)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 25 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|disk-low|keys-high|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 25)'
         for: 30m
         labels: {severity: warning}
         annotations:

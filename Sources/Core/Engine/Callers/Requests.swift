@@ -236,7 +236,9 @@ extension Engine {
         if pending.wasParked {
             // A part was missing and has been loaded, but another was evicted meanwhile: now load everything at once.
             load.wantsState = true
-            if case .command(let command) = pending.request, case .key(let key)? = command.request { replica.shard?.add(key, to: &load) }
+            if case .command(let command) = pending.request, case .key(let key)? = command.request {
+                replica.shard?.add(key, to: &load)
+            }
         }
         pending.wasParked = true
         want(load, replica)
