@@ -169,6 +169,19 @@ import Testing
         }
     }
 
+    @Test("A learner that hears its silent leader again asks until the leader wakes") func learnerAsksAgain() {
+        let learner = Subject(2, of: [1], terms: [1], term: 1, learners: [2])
+        learner.receive(.heartbeat(term: 1, commit: 1, rest: true), from: 1)
+        learner.lost(1, at(9_000))
+        #expect(learner.deadline == .distantFuture)
+        learner.reached(1, at(12_000))
+        for time in [at(12_000), at(14_000)] {
+            #expect(learner.tick(time).messages.map(\.to) == [NodeID(1)])
+        }
+        learner.receive(.heartbeat(term: 1, commit: 1, rest: true), from: 1, at(14_001))
+        #expect(learner.isQuiescent && learner.deadline == .distantFuture)
+    }
+
     @Test("A group of one rests, too") func alone() {
         let leader = resting([1])
         #expect(leader.deadline == .distantFuture)

@@ -20,7 +20,7 @@ send_until_done() {
         for gateway in open/*; do
             round=$((round + 1))
             # The lock keeps a node from being removed between the look at its file and the last answer.
-            flock sending sh -c '[ ! -e "$1" ] || curl -s -w "\n%{http_code}\n" -H "Idempotency-Key: $2" -d "{\"by\":1}" \
+            flock sending sh -c '[ ! -e "$1" ] || curl -s -w "\n%{http_code}\n" -H "Idempotency-Key: $2" --json "{\"by\":1}" \
                 "http://$(cat "$1")/v1/entities/counter/c[1-20]/increment"' - "$gateway" "$round" | grep -E '^[0-9]{3}$' || true
         done
     done

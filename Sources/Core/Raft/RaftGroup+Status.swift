@@ -43,7 +43,12 @@ extension RaftGroup {
             return min(heartbeatDeadline, quorumDeadline, transfer?.deadline ?? .distantFuture)
         }
         // A node that cannot campaign does not know yet whether its leader is idle, as that message may be lost.
-        return isQuiescent || (!mayCampaign && leader == nil) ? .distantFuture : electionDeadline
+        return isQuiescent || (!mayCampaign && leaderToAsk == nil) ? .distantFuture : electionDeadline
+    }
+
+    /// The leader, or a lost one that can be reached again.
+    var leaderToAsk: NodeID? {
+        leader ?? lostLeader.flatMap { lost in peers.contains { $0.node == lost && !$0.isLost } ? lost : nil }
     }
 
     /// How far each peer is, sorted by node. Empty unless this node leads.
@@ -96,6 +101,7 @@ extension RaftGroup {
         ]
         numbers += [durability.index.rawValue, durability.sequence - durability.durableSequence]
         numbers += [matched.rawValue, acknowledged.rawValue, termStart.rawValue, configurations.currentIndex.rawValue]
+        numbers.append(UInt64(lostLeader?.rawValue ?? 0))
         numbers.append(flags([isQuiescent, owesAcknowledgement, areTimersArmed, isVoter, transfer != nil]))
         for peer in peers {
             numbers += [

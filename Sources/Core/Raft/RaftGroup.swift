@@ -42,6 +42,8 @@ public struct RaftGroup: Sendable {
     public internal(set) var role = Role.follower
     /// The leader of `term`, if it is known and not known to be gone.
     public internal(set) var leader: NodeID?
+    /// The leader that a learner has lost. If it only seemed gone, it may be idle, and send nothing until it is asked.
+    var lostLeader: NodeID?
     public internal(set) var commit: LogIndex
     public internal(set) var applied: LogIndex
     /// The group is idle: its timers are off until something happens.
@@ -182,6 +184,7 @@ public struct RaftGroup: Sendable {
         }
         role = .follower
         leader = newLeader
+        if newLeader != nil { lostLeader = nil }
         isQuiescent = false
         outputs.statusChanged = true
         if wasLeader { dropLeadership(into: &outputs) }

@@ -45,7 +45,7 @@ extension RaftGroup {
 
     /// A learner cannot campaign, but its request wakes an idle leader whose messages it may have missed.
     private func askLeader(into outputs: inout Outputs) {
-        guard let leader, let slot = peers.slot(of: leader) else { return }
+        guard let leader = leaderToAsk, let slot = peers.slot(of: leader) else { return }
         let request = VoteRequest(
             term: term.next, lastIndex: log.last.index, lastTerm: log.last.term, isPreVote: true, isTransfer: false)
         outputs.messages.append(Outputs.Addressed(to: peers[slot].node, message: .voteRequest(request)))

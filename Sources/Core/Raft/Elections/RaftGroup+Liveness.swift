@@ -165,6 +165,7 @@ extension RaftGroup {
         }
         guard leader == peer else { return }
         leader = nil
+        if configuration.learners.contains(node) { lostLeader = peer }
         isQuiescent = false
         outputs.statusChanged = true
         electionDeadline = now + shortDelay(from: 0, to: 1)
