@@ -11,7 +11,6 @@ struct RunElsewhere {
         "tools/demo": Self(file: "Tests/EndToEnd/DemoTests.swift", words: #"["demo", "--folder", folder]"#),
         // It runs this test.
         "tools/test": Self(file: "tools/test", words: "swift test --skip-build"),
-        "tools/prepare": Self(file: "tools/test", words: "\ntools/prepare\n"),
         // Creates and builds a package, which takes minutes, so it is part of the long run.
         "holdfast init shop": Self(file: "tools/try-starter", words: "init shop --holdfast"),
         // Takes half a minute.

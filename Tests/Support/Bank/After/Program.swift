@@ -5,10 +5,6 @@ import HoldfastCommands
 /// Nodes with accounts and orders, `Bank node --data data/1`, and workers beside them, `Bank work mailer out.txt`.
 @main
 struct Program {
-    /// The lifetime test also runs the built-in kind.
-    static let counters: [any Entity.Type] =
-        ProcessInfo.processInfo.environment["HOLDFAST_BANK_COUNTERS"] == "1" ? [Counter.self] : []
-
     static func main() async throws {
         if CommandLine.arguments.dropFirst().first == "work" {
             return try await work(Array(CommandLine.arguments.dropFirst(2)))
@@ -17,4 +13,8 @@ struct Program {
             name: "Bank", kinds: [BankAccount.self, Order.self] + counters, effects: effects, readModels: readModels
         ).run()
     }
+
+    /// The lifetime test also runs the built-in kind.
+    static let counters: [any Entity.Type] =
+        ProcessInfo.processInfo.environment["HOLDFAST_BANK_COUNTERS"] == "1" ? [Counter.self] : []
 }
