@@ -13,7 +13,9 @@ struct Program {
             name: "Bank", kinds: [BankAccount.self, Order.self] + counters, effects: effects, readModels: readModels
         ).run()
     }
+}
 
+extension Program {
     /// The lifetime test also runs the built-in kind.
     static let counters: [any Entity.Type] =
         ProcessInfo.processInfo.environment["HOLDFAST_BANK_COUNTERS"] == "1" ? [Counter.self] : []
