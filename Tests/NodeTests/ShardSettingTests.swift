@@ -44,12 +44,12 @@ extension ShardSettings: Remembering {}
         try await node.questions(about: Counter.kind).codes().map { try $0.code.get().keys?.rememberSeconds }
     }
 
-    @Test func `keysRememberedFor gives every shard its window`() async throws {
+    @Test func `keysRememberedFor gives a shard its window before its first command`() async throws {
         var settings = ShardSettings()
         settings.keysRememberedFor = .seconds(86_400)
         let errors = try await run(settings) { node in
-            _ = try await node.entities(Counter.self, shards: 2)
-            #expect(try await windows(on: node) == [86_400, 86_400])
+            try await node.entities(Counter.self, shards: 1)["a"].send(Counter.Increment(by: 1))
+            #expect(try await windows(on: node) == [86_400])
         }
         #expect(errors.isEmpty && settings.ignored.isEmpty)
         #expect(settings.keyWindowProblem(floor: FormatVersion.third)?.contains("cluster finalize") == true)

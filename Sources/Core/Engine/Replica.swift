@@ -116,7 +116,8 @@ final class Replica {
 
     /// Whether work on its states needs every tick.
     var isBusyWithStates: Bool {
-        checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || shard?.hasRebuilds ?? false
+        checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || !receiver.reminders.isEmpty
+            || shard?.hasRebuilds ?? false
     }
 
     /// Whether it is in `Groups.active`.

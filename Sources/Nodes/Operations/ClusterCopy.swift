@@ -441,10 +441,25 @@ struct ClusterCopy {
         }
     }
 
+    /// A node needs long to read millions of keys, so this waits up to ten minutes for one that answers other questions.
+    private func encodedCheckpoint(of group: GroupID, on node: NodeID) async throws(Failure) -> (
+        point: SnapshotPoint, bytes: [UInt8]
+    ) {
+        let end = ContinuousClock.now + .seconds(600)
+        while true {
+            let asked = ContinuousClock.now
+            do throws(Failure) { return try await cluster.checkpoint(of: group, on: node, timeout: .seconds(10)) } catch {
+                guard [.timedOut, .unavailable].contains(error.code), .now - asked > .seconds(9), .now < end,
+                    (try? await cluster.replicaStatus(of: group, on: node, timeout: .seconds(2))) != nil
+                else { throw error }
+            }
+        }
+    }
+
     private func checkpoint(
         of group: GroupID, on node: NodeID, through end: LogIndex?
     ) async throws(Failure) -> WholeCheckpoint {
-        let found = try await cluster.checkpoint(of: group, on: node)
+        let found = try await encodedCheckpoint(of: group, on: node)
         if let end, found.point.index > end {
             throw Failure(
                 .unavailable,

@@ -200,6 +200,12 @@ struct CheckpointReceiver {
         return actions + [transfer!.acknowledgement]
     }
 
+    /// Verifying millions of rows takes longer than the leader waits without an answer.
+    var reminders: [Action] {
+        guard transfer?.stage == .verifying, let acknowledgement = transfer?.acknowledgement else { return [] }
+        return [acknowledgement]
+    }
+
     /// - Parameter state: nil if it is damaged.
     mutating func verified(_ state: ShardCheckpoint?, digest: UInt64, rowsMax: Int) -> [Action] {
         guard transfer?.digest == digest, transfer?.stage == .verifying else { return [] }
@@ -380,6 +386,7 @@ extension Engine {
     func advanceTransfers() {
         for replica in activeReplicas {
             perform(replica.receiver.abandon(ifWithin: replica.raft.commit), in: replica.group)
+            perform(replica.receiver.reminders, in: replica.group)
             guard replica.sender.isSending else { continue }
             for peer in replica.sender.followers {
                 let isStale = replica.sender.isStale(peer, now: now, settings)

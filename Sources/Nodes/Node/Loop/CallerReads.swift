@@ -17,6 +17,8 @@ final class CallerReads {
     private var tickets: [UInt64: ReadTicket] = [:]
     /// A checkpoint is read and encoded once, and kept while a tool fetches its pieces.
     private var kept: (group: GroupID, checkpoint: EncodedCheckpoint, until: Instant)?
+    /// Reading millions of keys takes longer than one attempt of a request, so later attempts join the read.
+    private var checkpointReaders: [GroupID: [(offset: UInt64, answer: Completion)]] = [:]
     private static let keepingTime = Span.seconds(10)
 
     typealias Completion = @Sendable (Result<Response, JournalError>) -> Void
@@ -87,17 +89,17 @@ final class CallerReads {
             // Deferred: a turn inside the current one would drop that one's remaining outputs.
             return loop.execute { answer(.success(Self.part(of: checkpoint, from: offset))) }
         }
+        checkpointReaders[group, default: []].append((offset, answer))
+        guard checkpointReaders[group]?.count == 1 else { return }
         let bound = NIOLoopBound(self, eventLoop: loop)
-        journal.checkpoint(of: group) { result in
-            answer(
-                result.map { found in
-                    guard let found else {
-                        return .failed(
-                            RequestFailure(.invalid, Failure.Code("no-checkpoint"), "there is no checkpoint yet"))
-                    }
-                    bound.value.kept = (group, found, bound.value.clock.now + Self.keepingTime)
-                    return Self.part(of: found, from: offset)
-                })
+        journal.checkpoint(of: group) { bound.value.checkpointRead($0, of: group) }
+    }
+
+    private func checkpointRead(_ result: Result<EncodedCheckpoint?, JournalError>, of group: GroupID) {
+        if case .success(let found?) = result { kept = (group, found, clock.now + Self.keepingTime) }
+        let missing = RequestFailure(.invalid, Failure.Code("no-checkpoint"), "there is no checkpoint yet")
+        for (offset, answer) in checkpointReaders.removeValue(forKey: group) ?? [] {
+            answer(result.map { found in found.map { Self.part(of: $0, from: offset) } ?? .failed(missing) })
         }
     }
 
