@@ -2,6 +2,7 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastRaft
 import HoldfastShards
 import Testing
 
@@ -84,6 +85,28 @@ import Testing
         cluster.loses = { _, _ in true }
         try cluster.pass(.milliseconds(200))
         let token = cluster.ask(add, at: try owner(in: cluster).node)
+        cluster.loses = { _, _ in false }
+        try cluster.pass(.milliseconds(500))
+        #expect(text(cluster.responses[token]) == "1")
+        try cluster.pass(.seconds(1))
+        #expect(try balance(cluster) == "0")
+    }
+
+    @Test func `a step right behind an uncommitted erasure starts an expiry of its own`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let add = try request(Counter.Add(by: 1, expiresIn: 1))
+        #expect(try send(add, to: cluster) == ["1"])
+        let (engine, last) = (try owner(in: cluster), try owner(in: cluster).replica(GroupID(1))!.raft.lastIndex)
+        cluster.performs = { engine, outputs in
+            let traces = ShardMachine.Traces(through: last.rawValue, entries: [last.rawValue], keys: [], first: .zero)
+            for read in outputs.reads { engine.tracesRead(read.token, traces) }
+            return !outputs.reads.isEmpty
+        }
+        cluster.loses = { _, _ in true }
+        let erasure = ShardQuestion.Topic.erase(Self.id, traces: Array(#"{"through":\#(last.rawValue)}"#.utf8))
+        _ = cluster.ask(.shard(ShardQuestion(kind: Counter.kind, shard: 0, topic: erasure)), at: engine.node)
+        try cluster.pass(.milliseconds(50))
+        let token = cluster.ask(add, at: engine.node)
         cluster.loses = { _, _ in false }
         try cluster.pass(.milliseconds(500))
         #expect(text(cluster.responses[token]) == "1")

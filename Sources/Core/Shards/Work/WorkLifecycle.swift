@@ -129,7 +129,16 @@ extension ShardMachine {
     /// Whether an uncommitted entry drops, retries, replaces or erases the item.
     private func isChanging(_ item: WorkItem) -> Bool {
         settling[item.id] != nil || TimerKey(item).flatMap { changingTimers[$0] } != nil
-            || (!proposedErasures.isEmpty && proposedErasures[Array(item.entity.utf8)] != nil)
+            || proposedErasure(of: item.entity) != nil
+    }
+
+    /// Whether an uncommitted entry sets, cancels or erases the timer.
+    private func isChanging(_ key: TimerKey) -> Bool {
+        changingTimers[key] != nil || proposedErasure(of: key.entity) != nil
+    }
+
+    private func proposedErasure(of entity: String) -> LogIndex? {
+        proposedErasures.isEmpty ? nil : proposedErasures[Array(entity.utf8)]?.entry.index
     }
 
     // MARK: Deciding
@@ -230,7 +239,7 @@ extension ShardMachine {
 
     /// Whether a timer will still fire by itself once all proposals and this command are committed.
     private func isPending(_ key: TimerKey, after command: CommandRequest) -> Bool {
-        guard changingTimers[key] == nil else { return newestTimer(key) != nil }
+        guard !isChanging(key) else { return newestTimer(key) != nil }
         guard let item = work.timer(key), case .timer(let order) = item.order else { return false }
         if let settlement = settling[item.id] { return settlement == .retry }
         let isFiring = completing.contains(item.id) || command.work == item.id
@@ -239,11 +248,13 @@ extension ShardMachine {
 
     /// A timer as of the newest proposal; nil if it is not set. A parked one has no due time.
     func newestTimer(_ key: TimerKey) -> (order: TimerOrder, due: Moment?)? {
-        guard changingTimers[key] != nil else {
+        guard isChanging(key) else {
             guard let item = work.timer(key), case .timer(let order) = item.order else { return nil }
             return (order, item.parked == nil ? item.due.map { Moment(milliseconds: $0) } : nil)
         }
-        for proposal in proposals.queue.reversed().lazy.map(\.record.proposal) {
+        let erasure = proposedErasure(of: key.entity) ?? .zero
+        for logged in proposals.queue.reversed() where logged.index > erasure {
+            let proposal = logged.record.proposal
             let entity = entities.slots[proposal.position].id
             guard let last = proposal.actions.last(where: { TimerKey($0, of: entity) == key }) else { continue }
             guard case .timer(let order) = last else { return nil }
