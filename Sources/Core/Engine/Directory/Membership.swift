@@ -14,6 +14,9 @@ struct Membership {
     private(set) var restoredThrough = LogIndex.zero
     /// What the directory must still learn of this node.
     fileprivate var announcement: Announcement?
+    /// This process's start, which is announced again if a recovery loses it.
+    fileprivate var start: DirectoryCommand?
+    fileprivate var recoveriesSeen = 0
     /// Follow the directory again with the next tick: an obstacle is gone.
     var isFollowDue = false
     /// The zones that peers have reported; a nil value means no zone.
@@ -55,10 +58,18 @@ extension Engine {
 
     /// Reports to the directory that this node's process has started; repeated until the directory knows.
     public func announceStart(address: NodeAddress) {
-        membership.announcement = Announcement(
-            command: .started(
-                node: node, file: identity.file, startCounter: identity.starts.count, process: identity.starts.process,
-                address: address))
+        let start = DirectoryCommand.started(
+            node: node, file: identity.file, startCounter: identity.starts.count, process: identity.starts.process,
+            address: address)
+        (membership.start, membership.announcement) = (start, Announcement(command: start))
+    }
+
+    private func announceStartIfLost(in directory: DirectoryState) {
+        guard exchange(&membership.recoveriesSeen, with: directory.recoveries.count) < directory.recoveries.count,
+            let start = membership.start, let member = directory.member(node),
+            member.startCounter < identity.starts.count
+        else { return }
+        membership.announcement = Announcement(command: start)
     }
 
     /// A founder that was killed before its first entry was durable founds its cluster again: no other node can know of
@@ -123,6 +134,7 @@ extension Engine {
         reviewEverything()
         router.follow(directory)
         followMembers(directory)
+        announceStartIfLost(in: directory)
         if isDirectoryCurrent, followRecoveries(directory) {
             for shard in directory.shards { follow(shard, in: directory) }
         }
