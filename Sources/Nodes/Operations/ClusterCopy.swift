@@ -448,7 +448,9 @@ struct ClusterCopy {
         let end = ContinuousClock.now + .seconds(600)
         while true {
             let asked = ContinuousClock.now
-            do throws(Failure) { return try await cluster.checkpoint(of: group, on: node, timeout: .seconds(10)) } catch {
+            do throws(Failure) {
+                return try await cluster.checkpoint(of: group, on: node, timeout: .seconds(10))
+            } catch {
                 guard [.timedOut, .unavailable].contains(error.code), .now - asked > .seconds(9), .now < end,
                     (try? await cluster.replicaStatus(of: group, on: node, timeout: .seconds(2))) != nil
                 else { throw error }

@@ -55,7 +55,7 @@ public struct Mutation: Sendable {
             "read-without-round", .readWithoutRound, 4_285, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 1_599, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 4_285, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 1200,
@@ -73,7 +73,7 @@ public struct Mutation: Sendable {
             faults: [.leaderLeaves]),
         Mutation(
             "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only entries that match its leader's"),
-        Mutation("count-other-terms", .countOtherTerms, 170, "only answers of the leader's own term count"),
+        Mutation("count-other-terms", .countOtherTerms, 185, "only answers of the leader's own term count"),
         Mutation(
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
@@ -95,7 +95,7 @@ public struct Mutation: Sendable {
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
         Mutation("accept-any-epoch", .acceptAnyEpoch, 21, "a session's epoch comes from its shard"),
         Mutation(
-            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 14, "an installed checkpoint brings its request ids"),
+            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 3, "an installed checkpoint brings its request ids"),
     ]
 
     private static let engine: [Mutation] = [
@@ -110,7 +110,7 @@ public struct Mutation: Sendable {
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
         Mutation(
-            "compare-start-counts", .compareStartCounts, 492,
+            "compare-start-counts", .compareStartCounts, 213,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
             "forget-peers", .forgetPeers, 5_395, "a node that restarts still knows which processes it has met",
@@ -149,7 +149,7 @@ public struct Mutation: Sendable {
     private static let zones: [Mutation] = [
         Mutation("ignore-zones", .ignoreZones, 27, "a shard's replicas are in different zones", faults: [.zones]),
         Mutation(
-            "ignore-zones-of-voters", .ignoreZonesOfVoters, 38, "no zone has most of the directory's voters",
+            "ignore-zones-of-voters", .ignoreZonesOfVoters, 15, "no zone has most of the directory's voters",
             faults: [.zones]),
         Mutation(
             "ignore-preferred-zone", .ignorePreferredZone, 9, "owners are in the preferred zone", faults: [.zones]),
@@ -191,7 +191,7 @@ public struct Mutation: Sendable {
             "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
             faults: [.crashAll], load: .purses),
         Mutation(
-            "forget-channels", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
+            "forget-channels", .forgetChannels, 22, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
         Mutation(
             "erase-despite-proposals", .eraseDespiteProposals, 1,
@@ -203,24 +203,24 @@ public struct Mutation: Sendable {
             "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",
             load: .purses),
         Mutation(
-            "acknowledge-early", .acknowledgeEarly, 38,
+            "acknowledge-early", .acknowledgeEarly, 2,
             "a receiver keeps its answer until the sender has completed the message", load: .purses),
         Mutation(
-            "send-all-at-once", .sendAllAtOnce, 6, "messages of one entity to another arrive in order",
+            "send-all-at-once", .sendAllAtOnce, 38, "messages of one entity to another arrive in order",
             load: .purses),
         Mutation(
             "use-foreign-state", .useForeignState, 8, "a state that other code has made is not used", load: .purses),
         Mutation(
-            "serve-any-version", .serveAnyVersion, 5, "one version of a kind's code serves a shard at a time",
+            "serve-any-version", .serveAnyVersion, 3, "one version of a kind's code serves a shard at a time",
             load: .purses),
         Mutation(
-            "trust-states", .trustStates, 5, "replicas with different states are found and repaired",
+            "trust-states", .trustStates, 39, "replicas with different states are found and repaired",
             faults: [.wrongState], load: .purses),
         Mutation(
             "forget-rebuilt-states", .forgetRebuiltStates, 24, "a rebuilt state gets into the next checkpoint",
             faults: [.wrongState], load: .purses),
         Mutation(
-            "decide-behind-activation", .decideBehindActivation, 56,
+            "decide-behind-activation", .decideBehindActivation, 18,
             "older code decides nothing after newer code is activated", faults: [.earlyActivation],
             load: .purses),
     ]
