@@ -57,6 +57,8 @@ class Cluster:
         self.nodes: list[Node] = []
         self.bank_version = settings.bank_version
         self.is_upgraded = not settings.begins_with_earlier_release
+        # The last entry of each shard that a node lacked at the end of the upgrade.
+        self.omitted_by_earlier: dict[str, int] = {}
         # It strikes the operator's next command.
         self.interruption: Interruption | None = None
         self.commands_killed = 0
@@ -220,7 +222,15 @@ class Cluster:
     def trimmable(self, ends: Mapping[str, int]) -> dict[str, int]:
         """The last entry of each shard that retention may have taken."""
         retain = self.settings.retain
-        return {shard: 0 if retain is None else max(0, last - retain) for shard, last in ends.items()}
+        if retain is None:
+            return dict.fromkeys(ends, 0)
+        return {shard: max(last - retain, self.omitted_by_earlier.get(shard, 0)) for shard, last in ends.items()}
+
+    def note_omissions(self) -> None:
+        """Release 0.3 sends a checkpoint without the retained entries. Call it when no node runs that release."""
+        for node in self.nodes:
+            for shard, first in query(node.journal, "SELECT shard, first_index FROM shard_status"):
+                self.omitted_by_earlier[shard] = max(self.omitted_by_earlier.get(shard, 0), first - 1)
 
 
 def exists(path: str) -> Callable[[], bool]:

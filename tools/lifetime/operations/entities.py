@@ -39,7 +39,11 @@ def rebuild(life: Life) -> None:
     )
     words = [kind, *(entity.id for entity in one)]
     if life.settings.retain is None:
-        life.cluster.operate("entity rebuild", *words)
+        first = life.cluster.attempt("entity rebuild", *words, *life.cluster.connection(), "--json")
+        # An entity that is erased, or has had only refusals, has no state.
+        may_lack_state = any(life.model.last_erasure(each) or not life.model.history(each) for each in one)
+        if first.code != 0 and not (first.error_code == "not-found" and may_lack_state):
+            life.cluster.operate("entity rebuild", *words)
     else:
         # It may refuse, as events are trimmed. The states must be right in any case.
         life.cluster.attempt("entity rebuild", *words, *life.cluster.connection())

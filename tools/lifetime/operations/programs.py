@@ -47,5 +47,6 @@ def upgrade_holdfast(life: Life) -> None:
         _restart(life, nodes[0], newer)
     life.crowd.end()
     claims.settle(life)
+    life.cluster.note_omissions()
     life.cluster.operate("cluster finalize")
     life.cluster.is_upgraded = True
