@@ -66,7 +66,7 @@ public struct Mutation: Sendable {
             "keep-divergent-tail", .keepDivergentTail, 48, "entries that conflict with the leader's log are truncated"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are accepted only if the previous one matches"),
-        Mutation("change-two-members", .changeTwoMembers, 551, "one member at a time"),
+        Mutation("change-two-members", .changeTwoMembers, 611, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
