@@ -111,6 +111,24 @@ import Testing
         await node.stop()
     }
 
+    @Test func `a verification does not take entries that are trimmed meanwhile for damage`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one", retaining: 5)
+        let counter = try await node.entities(Counter.self, shards: 1)["c"]
+        let load = Task { while !Task.isCancelled { _ = try? await counter.send(Counter.Increment(by: 1)) } }
+        defer { load.cancel() }
+        let cluster = try await Cluster.connect(to: [node.address])
+        var trims: Set<LogIndex> = []
+        while trims.count < 30 {
+            let report = try await ClusterVerification(cluster, isQuick: false, limit: .seconds(10)).run()
+            try #require(report.problems == [] && report.unchecked == [])
+            trims.insert(try shard("one/journal.db").firstIndex)
+        }
+        load.cancel()
+        await cluster.close()
+        await node.stop()
+    }
+
     @Test func `a backup is taken from the replica that keeps the most`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let one = try await start("one", retaining: 100)

@@ -131,7 +131,7 @@ package struct ConsistentCut {
     }
 }
 
-/// Keeps the members of a cluster from trimming while a backup copies their entries.
+/// Keeps the members of a cluster from trimming while a backup or a verification reads their entries.
 struct TrimmingPause {
     private let cluster: Cluster
     private let nodes: [NodeID]

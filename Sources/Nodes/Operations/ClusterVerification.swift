@@ -47,6 +47,10 @@ package struct ClusterVerification: Sendable {
 
     package func run() async throws -> Report {
         let status = try await cluster.status(timeout: limit)
+        return try await TrimmingPause.of(cluster, status) { try await verify(status) }
+    }
+
+    private func verify(_ status: ClusterStatus) async throws -> Report {
         var report = Report(cluster: status.cluster.description, sound: true)
         let silent = Set(status.members.filter { $0.status != .removed && !$0.isReachable }.map(\.node))
         for node in silent.sorted() { report.unchecked.append("node \(node) does not answer") }
@@ -57,7 +61,13 @@ package struct ClusterVerification: Sendable {
                 !silent.contains($0)
             }
             let before = done
-            try await compare(shard, on: nodes, &report) { progress(before &+ $0, total) }
+            var attempt = report
+            for left in (0..<Self.attemptsMax).reversed() {
+                attempt = report
+                if try await compare(shard, on: nodes, &attempt, progress: { progress(before &+ $0, total) }) { break }
+                if left == 0 { attempt.unchecked.append("\(shard.shard): it is trimmed faster than it can be read") }
+            }
+            report = attempt
             if !isQuick, shard.group != .directory, nodes.count > 1 {
                 do throws(Failure) { try await compareStates(shard, on: nodes, status.programs ?? [], &report) } catch {
                     report.unchecked.append("the states of \(shard.shard): \(error.message)")
@@ -69,10 +79,11 @@ package struct ClusterVerification: Sendable {
         return report
     }
 
+    /// - Returns: false if a node has trimmed entries before they were read; nothing is reported of its log then.
     private func compare(
         _ shard: ClusterStatus.ShardState, on nodes: [NodeID], _ report: inout Report,
         progress: @escaping @Sendable (Int64) -> Void
-    ) async throws {
+    ) async throws -> Bool {
         var replicas: [(node: NodeID, log: ReplicaStatus)] = []
         for node in nodes {
             do throws(Failure) {
@@ -81,7 +92,7 @@ package struct ClusterVerification: Sendable {
                 report.unchecked.append("\(shard.shard) on node \(node): \(error.message)")
             }
         }
-        guard let end = replicas.map(\.log.committed).min(), end > .zero else { return }
+        guard let end = replicas.map(\.log.committed).min(), end > .zero else { return true }
         let first = replicas.map(\.log.first).max() ?? end
         // The checksum of the last trimmed entry is known from the checkpoint.
         let start = first == end.next ? end : first
@@ -89,7 +100,7 @@ package struct ClusterVerification: Sendable {
             report.unchecked.append(
                 "\(shard.shard): its replicas have no entry in common, as some have trimmed entries that "
                     + "others still lack")
-            return
+            return true
         }
         let from = isQuick ? end : start
         let scans = await withTaskGroup(of: LogScan.self) { group in
@@ -104,6 +115,7 @@ package struct ClusterVerification: Sendable {
             for await scan in group { scans.append(scan) }
             return scans.sorted { $0.node < $1.node }
         }
+        guard !scans.contains(where: \.isTrimmed) else { return false }
         for scan in scans {
             if let damage = scan.damage { report.problems.append("\(shard.shard) on node \(scan.node): \(damage)") }
             if let failure = scan.failure { report.unchecked.append("\(shard.shard) on node \(scan.node): \(failure)") }
@@ -120,6 +132,7 @@ package struct ClusterVerification: Sendable {
                 shard: shard.shard, index: end.rawValue,
                 checksum: complete.first.map { hexadecimal($0.checksum) },
                 nodes: complete.map(\.node.rawValue)))
+        return true
     }
 
     private func compareStates(
@@ -179,6 +192,8 @@ package struct ClusterVerification: Sendable {
         var checksum: UInt64 = 0
         var damage: String?
         var failure: String?
+        /// The next entry is missing because of `--retain`, which is no damage.
+        var isTrimmed = false
     }
 
     private func scan(
@@ -191,10 +206,13 @@ package struct ClusterVerification: Sendable {
                 let digest = try await cluster.digest(of: group, on: node, from: next, through: end, timeout: limit)
                 scan.checksum = digest.checksum
                 scan.damage = digest.damage
+                if digest.damage != nil, digest.index < next {
+                    scan.isTrimmed = try await cluster.replicaStatus(of: group, on: node, timeout: limit).first > next
+                }
                 next = digest.index.next
                 progress(digest.index)
             } catch {
-                scan.failure = error.message
+                (scan.damage, scan.failure) = (nil, error.message)
                 return scan
             }
         }
