@@ -57,11 +57,15 @@ import Testing
             static let version: UInt32 = 2
             func apply(_: Never) {}
         }
-        let machine = try Replica(KindRuntime(Second.self)).machine
-        let found = [1, machine.codeID].map {
+        var runtime = KindRuntime(Second.self)
+        let form = KindForm(version: 2, members: [:])
+        runtime.form = form
+        let machine = try Replica(runtime).machine
+        // After an early activation, states have the id of their form until that is recorded.
+        let found = [1, machine.codeID, form.id].map {
             machine.staleStates.isOfOtherCode(StoredState(revision: 1, state: Array("{}".utf8), version: $0))
         }
-        #expect(found == [true, false])
+        #expect(found == [true, false, false])
     }
 
     @Test func `states that a follower never had are loaded first`() throws {

@@ -7,8 +7,8 @@ public struct StaleStates: Sendable {
     /// checkpoint.
     var erased: [UInt64: UInt64] = [:]
     var pepper: UniqueID?
-    /// That of the serving code; nil if the kind has never changed.
-    var codeID: UInt32?
+    /// Those of the serving code, whose id changes when its form is recorded; empty if the kind has never changed.
+    var codeIDs: [UInt32] = []
 
     /// No state is out of date.
     public init() {}
@@ -21,7 +21,7 @@ public struct StaleStates: Sendable {
     /// Whether it is still to be rebuilt: its members may have other names or meanings, or it is a placeholder from a
     /// program without the kind.
     package func isOfOtherCode(_ stored: StoredState) -> Bool {
-        stored.state == StoredState.lost || (codeID != nil && stored.version ?? codeID != codeID)
+        stored.state == StoredState.lost || (!codeIDs.isEmpty && stored.version.map(codeIDs.contains) == false)
     }
 }
 
@@ -32,7 +32,10 @@ extension ShardMachine {
         for scrub in (checkpoint?.checkpoint.scrubs ?? []) + scrubs where scrub.entity == nil {
             (stale.pepper, stale.erased[scrub.hash]) = (scrub.pepper, scrub.revision)
         }
-        if runtime.version > 1 || forms.isMixed { stale.codeID = codeID }
+        if runtime.version > 1 || forms.isMixed {
+            stale.codeIDs =
+                [codeID] + [runtime.version, runtime.form?.id ?? codeID].filter { forms.isOwn($0, runtime) }
+        }
         return stale
     }
 }
