@@ -43,7 +43,9 @@ import Testing
         let reader = try JournalReader(file: "\(folder)/one/journal.db")
         defer { reader.close() }
         let shard = try #require(try reader.shards().first { $0.shard == "\(kind)/0" })
-        return try reader.events(shard.group, entity: Array(id.utf8), after: 0, limit: 99).map(\.recordedAt)
+        // The file's commit index lags, but a lone node has committed all that it has written.
+        return try reader.events(shard.group, entity: Array(id.utf8), after: 0, limit: 99, committed: shard.lastIndex)
+            .map(\.recordedAt)
     }
 
     @Test func `a backup includes an erasure that overwrites entries before they are copied`() async throws {
@@ -51,13 +53,14 @@ import Testing
         let node = try await start("one")
         let counter = try await node.entities(Counter.self, shards: 1)["c"]
         for _ in 0..<3 { try await counter.send(Counter.Increment(by: 1)) }
+        try #require(try times("counter", "c").count == 3)
         let cluster = try await Cluster.connect(to: [node.address])
         var erasure: Task<UInt64, any Error>?
         _ = try await Backups.copy(
             cluster, into: "\(folder)/backup", within: .seconds(10),
             released: {
                 erasure = erasure ?? Task { try await counter.erase() }
-                while (try? times("counter", "c"))?.isEmpty == false { Thread.sleep(forTimeInterval: 0.02) }
+                while (try? times("counter", "c"))?.isEmpty != true { Thread.sleep(forTimeInterval: 0.02) }
             }, copying: { _, _ in })
         await cluster.close()
         await node.stop()
