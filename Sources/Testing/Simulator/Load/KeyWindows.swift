@@ -26,7 +26,8 @@ extension Simulation {
             guard let disk = host.disk.groups[group],
                 let age = records.first(where: { $0.0.index == disk.tables.keysForgottenThrough })?.1.details?.age
             else { continue }
-            var window = scenario.settings.shard.memory.keysFor
+            // Ages are whole milliseconds, and the drawn window has a fraction.
+            var window = Span.milliseconds(scenario.settings.shard.memory.keysFor.milliseconds)
             let wasDue = records.contains { entry, record in
                 let before = window
                 let actions = (try? Action.list(from: record.details?.actions ?? [])) ?? []
