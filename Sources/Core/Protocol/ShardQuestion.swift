@@ -65,10 +65,10 @@ package enum ListParameter: String, CaseIterable, Sendable {
     case condition = "where"
     case select, prefix
     case order = "order-by"
-    /// With any text: the page is an `Aggregate`, of which the next three are parts.
+    /// If present, the page is an `Aggregate`. It also has the `sum`, `min` and `max` that are asked for.
     case count
     case sum, min, max
-    /// With any text: the page has no states, and its revisions are those that `expectedRevision` is compared with.
+    /// If present, the page has only ids, and the revisions to pass as `expectedRevision`.
     case revisions
 
     package var summary: String {

@@ -59,7 +59,7 @@ public struct ShardMachine: Sendable {
     package internal(set) var codeID: UInt32 = 0
     /// Entities whose replicas have different states after the same events and the same code version.
     public internal(set) var quarantines: Set<[UInt8]>
-    /// The newest empty entry: every replica takes a checkpoint there, so that their states can be compared.
+    /// The newest record without an entity or actions: every replica takes a checkpoint there, to compare states.
     public internal(set) var comparisonPoint = LogIndex.zero
     var tombstones: TombstoneTable
     /// The key of the hashes in the shard's first erasures, until one of them is committed.

@@ -7,7 +7,7 @@ public struct StaleStates: Sendable {
     /// checkpoint.
     var erased: [UInt64: UInt64] = [:]
     var pepper: UniqueID?
-    /// Those of the serving code, whose id changes when its form is recorded; empty if the kind has never changed.
+    /// The serving code's ids: it gets another when its form is recorded. Empty if the kind has never changed.
     var codeIDs: [UInt32] = []
 
     /// No state is out of date.

@@ -11,7 +11,7 @@ internal import HoldfastShards
 /// that depends on more than its events, or changed code without a new version breaks this, and callers would notice
 /// only after a failover (hazard differing-states).
 ///
-/// So a shard's owner now and then appends an empty entry, at which every replica takes a checkpoint, and compares
+/// So a shard's owner regularly appends a record without an entity, where every replica takes a checkpoint, and compares
 /// hashes of their states. Differing states are rebuilt from their events on every replica, as none is presumed right.
 /// If they still differ, the entity is quarantined, and the rest of the shard goes on. It is released when a comparison
 /// finds it equal on all replicas. The journals' threads for bulk reads do the work.
@@ -213,7 +213,7 @@ extension Engine {
         replica.comparison.begin(at: index, of: entity, now: now)
     }
 
-    /// Appends an empty entry; nil if that is not possible now.
+    /// Appends a record without an entity; nil if that is not possible now.
     private func appendComparisonPoint(to replica: Replica) -> LogIndex? {
         let payload = replica.shard!.versionRecord(replica.shard!.version, wall: time, at: now, salt: salt())
         return propose(payload, in: replica)?.index

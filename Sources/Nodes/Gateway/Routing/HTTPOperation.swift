@@ -5,10 +5,8 @@ internal import HoldfastProtocol
 /// One operation of the HTTP API. Routing, `Allow`, access checks, `/openapi.json` and `docs/reference/http.md` all
 /// follow from the table `all`. Its entries are in `Operations`, beside their handlers.
 package final class HTTPOperation: Sendable {
-    package static let all: [HTTPOperation] = [entities, events, feeds, commands, [batch], work, kinds, cluster, node]
-        .flatMap {
-            $0
-        }
+    package static let all: [HTTPOperation] = Array(
+        [entities, events, feeds, commands, [batch], work, kinds, cluster, node].joined())
 
     /// What a token with limits gets. A kind or id in the path must always be within them.
     package enum Scope: Sendable {
