@@ -14,11 +14,12 @@ let package = Package(
         .library(name: "HoldfastTesting", targets: ["HoldfastTesting"]),
         .library(name: "HoldfastWebhooks", targets: ["HoldfastWebhooks"]),
         .library(name: "HoldfastOperations", targets: ["HoldfastOperations"]),
+        .library(name: "HoldfastS3", targets: ["HoldfastS3"]),
         .library(name: "HoldfastReadModels", targets: ["HoldfastReadModels"]),
         .library(name: "HoldfastPostgreSQL", targets: ["HoldfastPostgreSQL"]),
         .executable(name: "holdfast", targets: ["HoldfastBinary"]),
         .executable(name: "holdfast-examples", targets: ["HoldfastExamples"]),
-        // For tools/Benchmarks. Not part of the API.
+        // For tools/benchmarks/Parts. Not part of the API.
         .library(
             name: "_HoldfastParts",
             targets: [
@@ -107,6 +108,9 @@ let package = Package(
             resources: [.embedInCode("Dashboard/dashboard.html")]),
         // Operations on journals and backups, for the command line and for Swift.
         .module("Nodes/Operations", core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses", .logging)),
+        // The continuous archive, in any store of objects.
+        .module(
+            "Nodes/Archive", core("HoldfastJournal", "HoldfastNode", "HoldfastOperations", .logging, .serviceLifecycle)),
         .module(
             "Nodes/Certificates",
             [
@@ -133,14 +137,15 @@ let package = Package(
             "Programs/CLI",
             core(
                 "HoldfastProcesses", "HoldfastSchemas", "HoldfastStarter", "HoldfastCrashTesting", "Holdfast",
-                "HoldfastNode", "HoldfastOperations", "HoldfastGateway", "HoldfastJournal", "HoldfastLinearizability",
+                "HoldfastNode", "HoldfastOperations", "HoldfastArchive", "HoldfastGateway", "HoldfastJournal",
+                "HoldfastLinearizability",
                 "HoldfastSimulator", .argumentParser, .product(name: "Yams", package: "Yams"), .coreMetrics, .logging,
                 .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle")),
             resources: [.embedInCode("TypedClients/Runtime/client.py"), .embedInCode("TypedClients/Runtime/client.ts")]),
 
         .executableTarget(
             name: "HoldfastBinary",
-            dependencies: ["HoldfastCLI", "HoldfastCertificates", "HoldfastOperations", .argumentParser],
+            dependencies: ["HoldfastCLI", "HoldfastCertificates", "HoldfastOperations", "HoldfastS3", .argumentParser],
             path: "Sources/Programs/Holdfast"),
         .module("API/HoldfastCommands", ["HoldfastCLI", "Holdfast", .serviceLifecycle]),
         // Applications can copy Examples, with its imports. ExampleRuns demonstrates and tests it with real processes.
@@ -171,6 +176,14 @@ let package = Package(
                 .crypto, .nioCore, .product(name: "NIOHTTP1", package: "swift-nio"),
             ]),
 
+        // Archives in S3. Only packages that import it build its HTTP client.
+        .module(
+            "API/HoldfastS3",
+            [
+                "HoldfastArchive", .product(name: "AsyncHTTPClient", package: "async-http-client"), .crypto, .nioCore,
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+            ]),
+
         // Read models in SQLite. Only packages that import it build GRDB.
         .module(
             "API/HoldfastReadModels",
@@ -186,22 +199,22 @@ let package = Package(
                 .logging)),
 
         // The simulator without the command line, for tools/simulate.
-        .executableTarget(name: "SimulatorRuns", dependencies: ["HoldfastSimulator"], path: "tools/simulator"),
-        // The operations whose instructions tools/bench-guard counts.
-        .executableTarget(name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/bench/FixedWork"),
+        .executableTarget(name: "SimulatorRuns", dependencies: ["HoldfastSimulator"], path: "tools/lib/simulator"),
+        // The operations whose instructions tools/benchmarks/guard counts.
+        .executableTarget(name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/benchmarks/FixedWork"),
         // The disk and SQLite alone, for tools/measure.
         .executableTarget(
             name: "BenchLimits", dependencies: ["CHoldfastSQLite", "HoldfastJournal", "HoldfastPrimitives"],
-            path: "tools/bench/Limits"),
+            path: "tools/benchmarks/Limits"),
         .executableTarget(
             name: "BenchKeys",
             dependencies: [
                 "Holdfast", "HoldfastEngine", "HoldfastJournal", "HoldfastPrimitives", "HoldfastRaft", "HoldfastShards",
-            ], path: "tools/bench/Keys"),
+            ], path: "tools/benchmarks/Keys"),
         .executableTarget(
             name: "ReadModelBench",
             dependencies: ["Holdfast", "HoldfastPostgreSQL", "HoldfastReadModels", "CHoldfastSQLite"],
-            path: "tools/bench/ReadModels"),
+            path: "tools/benchmarks/ReadModels"),
 
         // Expected texts in files, which an environment variable rewrites.
         .target(name: "Transcripts", path: "Tests/Support/Transcripts"),
@@ -223,6 +236,7 @@ let package = Package(
             dependencies: ["Holdfast", "HoldfastSchemas", "HoldfastWebhooks", .inMemoryLogging, .nioEmbedded]),
         .testTarget(name: "LinearizabilityTests", dependencies: ["HoldfastLinearizability"]),
         .testTarget(name: "OperationsTests", dependencies: ["HoldfastOperations"]),
+        .testTarget(name: "ArchiveTests", dependencies: ["HoldfastArchive", "HoldfastS3"]),
         .testTarget(name: "ProcessesTests", dependencies: ["HoldfastProcesses"]),
         .testTarget(
             name: "GatewayTests",
@@ -277,7 +291,7 @@ if Context.environment["HOLDFAST_FUZZ"] == nil {
         .executableTarget(
             name: "fuzz", dependencies: decoders, path: "Tests/Fuzz", exclude: ["DecoderTests.swift", "Corpus"]))
 }
-// Only for `tools/bench-guard --macros`, as everything else is built without swift-syntax.
+// Only for `tools/benchmarks/guard --macros`, as everything else is built without swift-syntax.
 if Context.environment["HOLDFAST_MACROS"] != nil, let work = package.targets.first(where: { $0.name == "FixedWork" }) {
     work.dependencies.append("HoldfastMacros")
     work.swiftSettings = [.define("MACROS")]
@@ -298,14 +312,14 @@ for target in package.targets where target.type != .system {
         ]
     // For tools/simulate: exclusive access is checked as in a debug build, also where release programs skip it for speed.
     if Context.environment["HOLDFAST_CHECKED_ACCESS"] != nil { target.swiftSettings?.append(.define("CHECKED_ACCESS")) }
-    // For tools/build-tests: fast enough for the simulator, but with the checks of a debug build.
+    // For tools/lib/build-tests: fast enough for the simulator, but with the checks of a debug build.
     let isHot = ["Core/", "Journal", "Simulator", "Linearizability"].contains { target.path?.contains($0) ?? false }
     if isHot, Context.environment["HOLDFAST_OPTIMIZE"] != nil {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug", "-enable-default-cmo"]))
     }
 }
 
-// For tools/test-releases. Compiled as applications are: without package access or the features above.
+// For tools/system/releases. Compiled as applications are: without package access or the features above.
 for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "020", "030"] {
     let products = ["Commands", "HTTP", "Macros", "Operations", "PostgreSQL", "ReadModels", "Testing", "Webhooks"]
         .map { Target.Dependency.target(name: "Holdfast" + $0) }
@@ -353,7 +367,7 @@ extension Target {
     }
 }
 
-/// The engine and what it is made of, and more. tools/check-imports says which of them a folder may import.
+/// The engine and what it is made of, and more. tools/checks/imports says which of them a folder may import.
 func core(_ others: Target.Dependency...) -> [Target.Dependency] {
     ["Primitives", "JSON", "Entities", "Raft", "Directory", "Protocol", "Shards", "Engine"]
         .map { .target(name: "Holdfast" + $0) } + others

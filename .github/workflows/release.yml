@@ -22,8 +22,8 @@ jobs:
         with: {fetch-depth: 0}
       - run: git config --global --add safe.directory "$PWD"
       - run: tools/release .build/published
-      - run: tools/try-package .build/published
-      - run: tools/bench/install gh
+      - run: tools/system/package .build/published
+      - run: tools/lib/install gh
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "$GITHUB_REF_NAME" --notes-file CHANGELOG.md .build/published/*
         env:
           GH_TOKEN: ${{ github.token }}

@@ -6,7 +6,7 @@ import Testing
 
 @testable import HoldfastCLI
 
-/// `holdfast init`. tools/try-starter builds and runs what it writes.
+/// `holdfast init`. tools/system/starter builds and runs what it writes.
 @Suite struct InitTests {
     @Test(arguments: ["shop", "My-Shop_2", "a"]) func `a name will do for a program, a package and a folder`(
         _ name: String

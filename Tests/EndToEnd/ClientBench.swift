@@ -19,7 +19,7 @@ struct ClientBench {
             tool("python3") == nil ? [] : allCases.filter { $0 == .python || tool("tsc") != nil && tool("node") != nil }
     }
 
-    /// Where `tools/check-python` installs it.
+    /// Where `tools/checks/python` installs it.
     static let mypy = tool("mypy", in: [ReadmeScript.root + "/.build/python/bin/"])
 
     var stage: Stage

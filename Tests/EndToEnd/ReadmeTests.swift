@@ -112,7 +112,7 @@ extension EndToEnd {
         }
 
         /// A build takes minutes, so each call of `swift` in a tutorial yields the next program that was built with the
-        /// tests. `TutorialTests` compares their code with the article's, and `tools/try-tutorial` really builds it.
+        /// tests. `TutorialTests` compares their code with the article's, and `tools/system/tutorial` really builds it.
         private static func builds(of script: ReadmeScript) -> String {
             let tutorials = [
                 "YourFirstEntity.md": ("Bank", "BankBefore BankBefore"), "TicketShop.md": ("Shop", "ShopBefore Shop"),

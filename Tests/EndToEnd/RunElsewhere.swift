@@ -12,7 +12,7 @@ struct RunElsewhere {
         // It runs this test.
         "tools/test": Self(file: "tools/test", words: "swift test --skip-build"),
         // Creates and builds a package, which takes minutes, so it is part of the long run.
-        "holdfast init shop": Self(file: "tools/try-starter", words: "init shop --holdfast"),
+        "holdfast init shop": Self(file: "tools/system/starter", words: "init shop --holdfast"),
         // Takes half a minute.
         "holdfast crash-test": Self(
             file: "Tests/EndToEnd/CrashTestRunTests.swift", words: #""crash-test", "--seconds""#),

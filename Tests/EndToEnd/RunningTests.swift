@@ -117,7 +117,7 @@ extension EndToEnd {
             try await Stage.run { stage in
                 let errors = stage.folder + "/check.err"
                 let process = try ChildProcess.start(
-                    ChildProcess.Launch(executable: root + "/tools/check-deploy", arguments: [], errorFile: errors))
+                    ChildProcess.Launch(executable: root + "/tools/checks/deploy", arguments: [], errorFile: errors))
                 // Downloads a few megabytes of schemas the first time.
                 let exit = await process.waitForExit(timeout: .seconds(120))
                 let text = (try? String(contentsOfFile: errors, encoding: .utf8)) ?? ""

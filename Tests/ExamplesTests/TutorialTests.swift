@@ -86,7 +86,7 @@ import Testing
         #expect(missing == [] && lines < 300)
     }
 
-    /// `tools/try-tutorial` builds with those of the tutorial.
+    /// `tools/system/tutorial` builds with those of the tutorial.
     @Test func `the manifests name products that exist, and the README names all`() throws {
         let products = try Self.text("Package.swift").matches(of: /\.library\(name: "(\w+)"/).map(\.1)
         let manifests = try (["README.md"] + Self.files(".md", in: "docs", "Sources")).flatMap(Self.blocks)

@@ -1,4 +1,4 @@
-// Shared by the programs of tools/test-releases. Each stands for applications written against one release, so it is not
+// Shared by the programs of tools/system/releases. Each stands for applications written against one release, so it is not
 // edited when the API changes: what it uses stays, deprecated if necessary.
 //
 // Functions named `run…` are run and check their results. Those named `compile…` are only compiled.

@@ -1,0 +1,257 @@
+"""The parts of tools/measure that compare Holdfast with other systems, protocols and builds."""
+
+import concurrent.futures
+import json
+import os
+import re
+import time
+import uuid
+from statistics import median
+
+from processes import output_of, timed, wait_until
+from systems import HERE, KEYS, VALKEY, Etcd, Holdfast, Postgres, Redis, Sample, order, percentiles
+
+
+def peers(run):
+    """Increments and reads beside etcd, Redis, Valkey, PostgreSQL and SQLite alone."""
+    three, one, etcd = Holdfast(run, 3), Holdfast(run, 1), Etcd(run, 3)
+    stores = [Redis(run, "redis-server")]
+    if VALKEY.exists():
+        stores.append(Redis(run, VALKEY))
+    else:
+        run.note("Valkey", "skipped: installing it needs micromamba and conda-forge")
+    for system in run.alternating(Postgres(run), Etcd(run, 1), etcd, three, None, one, *stores):
+        if system is None:
+            for name, found in json.loads(output_of(run.programs / "BenchLimits", run.folder / "limits")):
+                run.samples[name].append(Sample.of(found))
+            continue
+        with system:
+            # Each run of PostgreSQL has its own warm-up.
+            if not isinstance(system, Postgres):
+                system.load(64, 1)
+            for callers in [1, 64, 256]:
+                system.measure(f"{system.name}, {callers} at a time", callers)
+            system.measure(f"{system.name}, 256 reads at a time", reads=100)
+            # Holdfast's callers share a connection, which saves system calls. This gives Redis the like.
+            if system in stores:
+                system.measure(f"{system.name}, 4 pipelines of 64", pipeline=64)
+    for work, goal in [("256 at a time", "≥ 7"), ("64 at a time", "≥ 5"), ("256 reads at a time", "")]:
+        run.ratio(f"3 nodes, {work}, against {etcd.name}", f"{three.name}, {work}", f"{etcd.name}, {work}", goal)
+    ours = f"{one.name}, 256 at a time"
+    for work, goal in [("256 at a time", "≥ 2"), ("4 pipelines of 64", "")]:
+        names = [f"{store.name}, {work}" for store in stores]
+        faster = max(names, key=lambda name: median(run.values(name)))
+        for name in names:
+            run.ratio(f"1 node against {name}, fsync always", ours, name, goal if name == faster else "")
+    run.ratio("1 node against bare inserts, batches of 128", ours, "bare inserts, batches of 128", "≥ 0.8")
+    run.figure("one caller, 3 nodes: p50, ms", run.values(f"{three.name}, 1 at a time", "p50"), "≤ 1")
+
+
+def transfers(run):
+    """Transfers between 1,000 accounts on one node, beside PostgreSQL."""
+    node, postgres = Holdfast(run, 1, program="holdfast-examples"), Postgres(run)
+
+    def transfer(seconds):
+        """The time runs until the last one has arrived."""
+        sample = node.load(256, seconds, send=("account", "transfer", '{"to":"{other}","cents":{number}}'))
+        late = timed(lambda: wait_until("transfers", lambda: not node.command("outbox", "list", "--kind", "account")))
+        sample.rate = sample.operations / (sample.operations / sample.rate + late)
+        return sample
+
+    for system in run.alternating(node, postgres):
+        with system:
+            if system is node:
+                node.touch(KEYS, ("account", "deposit", '{"cents":1000000000}'))
+                transfer(1)
+                run.measure(node.name, node, lambda: transfer(run.seconds + 1))
+            else:
+                # A small pool of connections suits PostgreSQL better.
+                postgres.measure(f"{postgres.name}, 16 callers", 16, 1, script="transfer")
+                postgres.measure(f"{postgres.name}, 256 callers", 256, run.seconds + 1, script="transfer")
+    for name, goal in [(f"{postgres.name}, 256 callers", "≥ 4"), (f"{postgres.name}, 16 callers", "")]:
+        run.ratio(f"transfers on one node against {name}", node.name, name, goal)
+
+
+WRK = """
+local number = 0
+request = function()
+    number = number + 1
+    return wrk.format("POST", "/v1/entities/counter/e" .. (number * 7919 %% %d) .. "/increment",
+        { ["Content-Type"] = "application/json" }, '{"by": 1}')
+end
+done = function(summary, latency)
+    local errors = summary.errors
+    print(summary.requests, errors.status, errors.connect + errors.read + errors.write + errors.timeout,
+        summary.duration / 1e6, latency:percentile(50) / 1e3, latency:percentile(99) / 1e3)
+end
+""" % KEYS
+BATCH_ITEM = '{"kind":"counter","id":"e%d","command":"increment","payload":{"by":1},"key":"%s-%d"}'
+
+
+def http(run):
+    """HTTP at one of three nodes beside the native client, and with callers paced for twice its capacity."""
+    offered, probed_answers = [], []
+
+    def wrk(connections, seconds, rate=None):
+        script = run.folder / "increment.lua"
+        script.write_text(WRK + (f"delay = function() return {1e3 * connections / rate:.0f} end" if rate else ""))
+        requests, refused, broken, took, p50, p99 = map(float, output_of(
+            "wrk", "--threads", 2, "--connections", connections, "--duration", seconds, "--timeout", 30,
+            "--script", script, f"http://127.0.0.1:{cluster.ports[0][1]}").splitlines()[-1].split())
+        if requests == refused:
+            raise RuntimeError(f"the node accepted no request of {connections:,} connections")
+        if rate:
+            offered.append(requests / took)
+        return Sample(int(requests - refused), (requests - refused) / took, p50, p99, int(broken + refused * (not rate)))
+
+    def probe(seconds):
+        """One caller's times for accepted requests, without the first quarter, in which wrk connects."""
+        times, start = [], time.monotonic()
+        with cluster.connection() as connection:
+            while (began := time.monotonic()) < start + seconds:
+                connection.request(
+                    "POST", "/v1/entities/counter/probe/increment", b'{"by": 1}', {"Content-Type": "application/json"})
+                answer = connection.getresponse()
+                answer.read()
+                if answer.status == 200 and began > start + seconds / 4:
+                    times.append(1e3 * (time.monotonic() - began))
+                time.sleep(0.01)
+        return times
+
+    def probed(connections, seconds, rate=None):
+        """wrk's own percentiles would include the quick refusals."""
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            probes = pool.map(probe, [seconds] * 8)
+            sample = wrk(connections, seconds, rate)
+            times = sum(probes, [])
+        sample.p50, sample.p99 = percentiles(times)
+        if rate:
+            probed_answers.append(len(times))
+        return sample
+
+    crowd = 400 if run.options.quick else 4_000
+    few, many, overload = "64 connections", "256 connections", f"{crowd:,} paced connections"
+    with Holdfast(run, 3, has_http=True) as cluster:
+        cluster.load(64, 1)
+        for _ in run.rounds:
+            cluster.measure("native, 64 callers", 64)
+            run.measure(few, cluster, lambda: wrk(64, run.seconds))
+        run.ratio("HTTP, 64 connections, against the native client", few, "native, 64 callers", "≥ 0.6")
+        for _ in run.rounds:
+            capacity = run.measure(many, cluster, lambda: probed(256, 2 * run.seconds)).rate
+            run.measure(overload, cluster, lambda: probed(crowd, 4 * run.seconds, 2 * capacity))
+            # The backlog must not slow the next round.
+            time.sleep(1)
+        run.ratio("overload over HTTP against 256 connections: p99", overload, many, "≤ 2", "p99")
+        run.ratio("overload over HTTP against 256 connections: accepted", overload, many)
+        run.figure("overload over HTTP against 256 connections: sent", [a / b for a, b in zip(offered, run.values(many))])
+        run.figure("overload over HTTP: timed answers in a round", probed_answers)
+        stored = sum(json.loads(cluster.get(f"/v1/entities/counter/e{key}"))["state"]["balance"] for key in range(KEYS))
+        if stored < (answered := sum(sum(run.values(name, "operations")) for name in (few, many, overload))):
+            raise RuntimeError(f"the nodes acknowledged {answered:,} increments, but the counters sum to {stored:,}")
+
+
+def batches(run):
+    """Increments with keys in HTTP batches at one of three nodes, beside the native client."""
+    def call(size, end):
+        """One connection's requests: their times in milliseconds, and how many increments were accepted."""
+        times, accepted, prefix = [], 0, uuid.uuid4().hex
+        with cluster.connection() as connection:
+            while (began := time.monotonic()) < end:
+                numbers = range(len(times) * size, (len(times) + 1) * size)
+                items = ",".join(BATCH_ITEM % (number * 7919 % KEYS, prefix, number) for number in numbers)
+                connection.request("POST", "/v1/batch", '{"requests":[%s]}' % items, {"Content-Type": "application/json"})
+                # Counted, not parsed: the caller shares the processors with the nodes.
+                accepted += connection.getresponse().read().count(b'{"status":200,')
+                times.append(1e3 * (time.monotonic() - began))
+        return times, accepted
+
+    def load(connections, size):
+        start = time.monotonic()
+        with concurrent.futures.ThreadPoolExecutor(connections) as pool:
+            results = list(pool.map(call, [size] * connections, [start + run.seconds] * connections))
+        times, accepted = sum((times for times, _ in results), []), sum(count for _, count in results)
+        if not accepted:
+            raise RuntimeError("the node accepted no request of a batch")
+        return Sample(accepted, accepted / (time.monotonic() - start), *percentiles(times), size * len(times) - accepted)
+
+    shapes = {"1 connection, batches of 1": (1, 1), "1 connection, batches of 100": (1, 100),
+              "1 connection, batches of 1,000": (1, 1_000), "4 connections, batches of 1,000": (4, 1_000)}
+    native = "native without keys, 256 callers"
+    with Holdfast(run, 3, has_http=True) as cluster:
+        cluster.load(64, 1)
+        for _ in run.rounds:
+            cluster.measure(native, 256)
+            for name, shape in shapes.items():
+                run.measure(name, cluster, lambda: load(*shape))
+        run.ratio("keyed HTTP batches against the native client", "4 connections, batches of 1,000", native)
+        stored = sum(json.loads(cluster.get(f"/v1/entities/counter/e{key}"))["state"]["balance"] for key in range(KEYS))
+        if stored < (answered := sum(sum(run.values(name, "operations")) for name in shapes)):
+            raise RuntimeError(f"the nodes acknowledged {answered:,} increments, but the counters sum to {stored:,}")
+
+
+def instructions(run):
+    """The counts of tools/benchmarks/guard, which need no quiet machine."""
+    guard = HERE / "guard"
+    if not (counts := re.findall(r"^(\w+): (\d+)", output_of(guard, timeout=None), re.M)):
+        return run.note("instructions", "skipped: counting them needs valgrind")
+    for work, count in counts:
+        run.figure(f"instructions per {work}, 3 nodes", [int(count)], "≤ 60,000" if work == "increment" else "")
+    built_in, made = map(int, re.findall(r": (\d+)", output_of(guard, "--macros", timeout=None)))
+    run.figure("a counter made with `@Entity` against the built-in one: instructions", [made / built_in], "1")
+
+
+def lateness(run):
+    """How late timers fire on three nodes, while callers set as many."""
+    count, delay = run.size(50_000), 3_000
+    with Holdfast(run, 3, program="holdfast-examples") as cluster:
+        cluster.measure("placing orders", 72, keys=count, send=order(delay), once=True)
+        time.sleep(delay / 1e3 + 1)
+        orders = cluster.query("""
+            SELECT min(julianday(recorded_at)) * 864e5, max(julianday(recorded_at)) * 864e5 FROM events
+            WHERE kind = 'order' AND type IN ('placed', 'expired') GROUP BY entity HAVING count(*) = 2""")
+    if len(orders) < count:
+        raise RuntimeError(f"only {len(orders):,} of {count:,} timers had fired a second after the last was due")
+    run.figure("timers due each second", run.values("placing orders"))
+    for name, late in zip(["p50", "p99"], percentiles(round(fired - placed - delay) for placed, fired in orders)):
+        run.figure(f"lateness of these timers: {name}, ms", [late])
+
+
+def read_models(run):
+    """Building a read model in SQLite and in PostgreSQL."""
+    with Postgres(run) as postgres:
+        text = output_of(
+            run.programs / "ReadModelBench", run.size(500_000), postgres.address, env=os.environ | {"TMPDIR": run.folder})
+    for work, rate in re.findall(r"(\w[A-Za-z ]+) (\d+)/s", text):
+        run.figure(f"events/s: {work}", [int(rate)])
+
+
+def side_by_side(run, clusters, works):
+    """Loads two clusters at once, so that other work on the machine slows both alike."""
+    def measure(name, work):
+        clusters[name].measure(f"{work}, {name}", seconds=4 * run.seconds, reads=works[work])
+
+    this, other = clusters
+    for _ in run.rounds:
+        with clusters[this], clusters[other], concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(lambda cluster: cluster.load(256, 1), clusters.values()))
+            for work in works:
+                list(pool.map(measure, clusters, [work] * 2))
+    for work in works:
+        for field, label in [("cpu", "processor time"), ("rate", "rate")]:
+            run.ratio(f"{work}, {this} against {other}: {label}", f"{work}, {this}", f"{work}, {other}", field=field)
+    # Their profiles mix both load generators.
+    run.samples.clear()
+
+
+def allocator(run):
+    """The allocator's setting in deploy/, which the other parts do not set."""
+    settings = {"tcache_count=2000": "glibc.malloc.tcache_count=2000", "the default": ""}
+    clusters = {name: Holdfast(run, 3, environment={"GLIBC_TUNABLES": value}) for name, value in settings.items()}
+    side_by_side(run, clusters, {"increments": 0})
+
+
+def against(run):
+    """This build and the --other one at the same time, which needs no quiet machine. Stores nothing."""
+    clusters = {"this build": Holdfast(run, 3), "the other": Holdfast(run, 3, program=run.options.other)}
+    side_by_side(run, clusters, {"increments": 0, "reads": 100})

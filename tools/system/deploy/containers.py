@@ -1,0 +1,310 @@
+"""Stand-ins for as much of Docker and Kubernetes as the documents use, and the tests that tools/system/containers runs on them."""
+
+import ctypes
+import itertools
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import yaml
+
+WORK, DEBIAN, PROGRAM, APPLICATION = map(Path, sys.argv[1:])
+HOSTS = WORK / "hosts"
+MANIFEST = Path("deploy/kubernetes/holdfast.yaml")
+PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
+CLONE_NEWNET = 0x40000000
+numbers = itertools.count(2)
+images, containers, secrets = {}, {}, {}
+
+
+def run(*words):
+    return subprocess.run(words, check=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+def sh(script):
+    return run("sh", "-ec", script)
+
+
+def wait(what, condition):
+    end = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < end, f"waited in vain until {what}"
+        time.sleep(1)
+
+
+def folder():
+    path = WORK / str(next(numbers))
+    path.mkdir()
+    return path
+
+
+def overlay(lower):
+    root = folder()
+    sh(f"mount -t overlay -o lowerdir={lower},upperdir={folder()},workdir={folder()} none {root}")
+    return root
+
+
+def build(dockerfile, program, contexts):
+    """Follows a Dockerfile. Each base image is the empty Debian, and `swift build` yields `program`."""
+    for line in Path(dockerfile).read_text().replace("\\\n", "").splitlines():
+        if not line or line.startswith("#"):
+            continue
+        verb, source, rest = re.fullmatch(r"(\w+) (?:--from=(\w+) )?(.*)", line).groups()
+        words = json.loads(rest) if rest.startswith("[") else rest.split()
+        if verb == "FROM":
+            root = contexts[words[-1]] = folder() if words[0] == "scratch" else overlay(DEBIAN)
+            image = {"root": root, "ENV": [f"PATH={PATH}"], "WORKDIR": ["/"]}
+            if words[0].startswith("swift:"):
+                shutil.copy(program, root / "program")
+                (root / "usr/bin/swift").write_text('#!/bin/sh\ninstall -D /program ".build/$3/$5"\n')
+                (root / "usr/bin/swift").chmod(0o755)
+                image["ENV"].append("HOLDFAST_PROGRAM=/program")
+        elif verb == "RUN":
+            run("unshare", "--pid", "--fork", "--mount-proc", f"--root={root}", f"--wd={image['WORKDIR'][0]}",
+                "env", "-i", "DEBIAN_FRONTEND=noninteractive", *image["ENV"], "sh", "-c", rest)
+        elif verb == "COPY":
+            origin, target = f"{contexts[source]}/{words[0]}", f"{root}{os.path.join(*image['WORKDIR'], words[1])}"
+            if os.path.isdir(origin):
+                ignored = "" if source else f"--exclude-from={contexts[None]}/.dockerignore"
+                sh(f"mkdir -p {target}; tar -c {ignored} -C {origin} . | tar -x -C {target}")
+            else:
+                sh(f"mkdir -p {os.path.dirname(target)}; cp {origin} {target}")
+        elif verb == "ENV":
+            image[verb] += words
+        else:
+            assert verb in ("WORKDIR", "USER", "VOLUME", "EXPOSE", "ENTRYPOINT", "CMD"), line
+            image[verb] = words
+    return image
+
+
+class Container:
+    """Process 1 on a read-only root, with a new address at each start."""
+
+    def __init__(self, host, image, arguments=None, user=None, environment=(), mounts=None):
+        self.host, self.image, self.root = host, image, overlay(image["root"])
+        self.command = image["ENTRYPOINT"] + (arguments or image["CMD"])
+        self.user = user or image["USER"][0]
+        self.environment = [*image["ENV"], *environment]
+        self.log = folder() / "log"
+        if not mounts:
+            # A new volume of Docker has the owner and mode of the image's folder.
+            mounts = {"/data": folder()}
+            sh(f"cp -aT {self.root}/data {mounts['/data']}")
+        self.data = mounts["/data"]
+        for path, source in mounts.items():
+            sh(f"mount --mkdir --bind {source} {self.root}{path}")
+        sh(f"touch {self.root}/etc/hosts; mount --bind {HOSTS} {self.root}/etc/hosts; mount -o remount,bind,ro {self.root}")
+        containers[host.split(".")[0]] = self
+        self.start()
+
+    def inside(self, words):
+        return ["env", "-i", *self.environment, "chroot", f"--userspec={self.user}", self.root, *words]
+
+    def start(self):
+        number = next(numbers)
+        name, self.address = f"c{number}", f"10.0.0.{number}"
+        sh(f"""ip netns add {name}; ip link add {name} up master lan type veth peer eth0 netns {name}
+            ip -n {name} address add {self.address}/24 dev eth0; ip -n {name} link set eth0 up; ip -n {name} link set lo up""")
+        HOSTS.write_text("".join(f"{each.address} {each.host}\n" for each in containers.values()))
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen(
+                ["nsenter", f"--net=/run/netns/{name}", "unshare", "--pid", "--fork", f"--mount-proc={self.root}/proc",
+                 *self.inside(self.command)], stdout=log, stderr=log)
+        wait("the container runs", lambda: sh(f"pgrep --parent {self.process.pid} || true"))
+        self.pid = sh(f"pgrep --parent {self.process.pid}")
+
+    def stop(self):
+        sh(f"kill {self.pid}")
+        assert self.process.wait(30) == 0
+
+    def lose_volume(self):
+        sh(f"kill -KILL {self.pid}")
+        self.process.wait(30)
+        sh(f"rm -r {self.data}/*")
+
+    def execute(self, words):
+        return run("nsenter", "--mount", "--net", "--pid", "--target", self.pid, *self.inside(words))
+
+    def cli(self, line):
+        return self.execute(self.image["ENTRYPOINT"] + shlex.split(line))
+
+
+class Pod(Container):
+    def __init__(self, stateful, number):
+        pod = stateful["spec"]["template"]["spec"]
+        self.spec, security = pod["containers"][0], pod["securityContext"]
+        fields = {"metadata.name": f"{stateful['metadata']['name']}-{number}", "metadata.namespace": "default"}
+        variables = {}
+
+        def expand(text):
+            return re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], text)
+
+        for each in self.spec["env"]:
+            variables[each["name"]] = expand(each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]])
+        volumes = {"data": folder()}
+        volumes["data"].chmod(0o2775)
+        for volume in pod["volumes"]:
+            volumes[volume["name"]] = secrets[volume["secret"]["secretName"]]
+            sh(f"chmod {volume['secret']['defaultMode']:o} {volumes[volume['name']]}/*")
+        run("chgrp", "-R", str(security["fsGroup"]), *volumes.values())
+        super().__init__(
+            f"{fields['metadata.name']}.{stateful['spec']['serviceName']}.default.svc", images[self.spec["image"].split(":")[0]],
+            [expand(word) for word in self.spec["args"]], f"{security['runAsUser']}:{security['runAsGroup']}",
+            map("=".join, variables.items()), {each["mountPath"]: volumes[each["name"]] for each in self.spec["volumeMounts"]})
+
+    def passes_probes(self):
+        """As the kubelet does: by address, without a token, and accepting any certificate."""
+        ports = {port["name"]: port["containerPort"] for port in self.spec["ports"]}
+        probes = [self.spec[name + "Probe"]["httpGet"] for name in ("startup", "liveness", "readiness")]
+        return all(http(f"-k {get['scheme']}://{self.address}:{ports[get['port']]}{get['path']}") == 200 for get in probes)
+
+
+def http(arguments):
+    return int(sh(f"curl -s --max-time 10 -o /dev/null -w '%{{http_code}}' {arguments} || true"))
+
+
+def perform(line):
+    print("$", line)
+    match shlex.split(line):
+        case ["docker", "build", "-f", dockerfile, "-t", name, context]:
+            images[name] = build(dockerfile, PROGRAM, {None: context})
+        case ["docker", "run", "--detach", name, "--read-only", "--volume=holdfast:/data", image]:
+            Container(name.removeprefix("--name="), images[image])
+        case ["docker", "exec", name, *words] | ["kubectl", "exec", name, "--", *words]:
+            print(containers[name].execute(words))
+        case ["kubectl", "create", "secret", "generic", name, *files]:
+            secrets[name] = folder()
+            for file in files:
+                shutil.copy(file.split("=")[-1], secrets[name] / file.split("=")[1])
+        case ["kubectl", "apply", "-f", file]:
+            [stateful] = [each for each in yaml.safe_load_all(Path(file).read_text()) if each["kind"] == "StatefulSet"]
+            for number in range(stateful["spec"]["replicas"]):
+                Pod(stateful, number)
+        case ["kubectl", "rollout", "status", "statefulset/holdfast"]:
+            for pod in containers.values():
+                wait(f"{pod.host} is ready", pod.passes_probes)
+        case ["holdfast", *_]:
+            sh(line.replace("holdfast", str(PROGRAM), 1))
+        case _:
+            sys.exit("There is no stand-in for this command.")
+
+
+def follow(heading):
+    for line in filter(None, run("tools/system/deploy/steps", "containers", heading).replace("\\\n", "").splitlines()):
+        perform(line)
+
+
+def stop_all():
+    for container in containers.values():
+        container.stop()
+    containers.clear()
+
+
+def members(pod):
+    return map(json.loads, pod.cli("cluster members --json").splitlines())
+
+
+def wait_until_healed(pod):
+    wait("the new pod is ready", pod.passes_probes)
+    wait("the old member is removed", lambda: sorted(each["status"] for each in members(pod)) == ["removed", "up", "up", "up"])
+    pod.cli("cluster wait 3 --settled")
+
+
+def try_docker(compose):
+    follow("Run a node")
+    node = Container("anybody", images["holdfast"], user="54321:0")
+    node.cli("cluster wait 1 --settled")
+    node.cli("counter increment alice")
+    node.cli("cluster backup --to /data/backup")
+    node.stop()
+    node.start()
+    assert node.cli("counter get alice") == "1"
+    stop_all()
+
+    print("== the application's compose.yaml")
+    for name, service in compose.items():
+        node = Container(name, images["shop"], service["command"])
+    node.cli("cluster wait 3 --settled")
+    stop_all()
+
+
+def try_kubernetes():
+    follow("Kubernetes")
+    first, second, third = containers.values()
+    first.cli("counter increment alice")
+
+    print("== HTTP needs a token, and a changed Secret takes effect")
+    service = "holdfast-client.default.svc:7480"
+    request = f"--cacert certificates/ca.pem --resolve {service}:{first.address} https://{service}/v1/cluster"
+    assert http(request) == 401
+    request += ' -H "Authorization: Bearer $(cat admin.token)"'
+    assert http(request) == 200
+    perform(f"holdfast token revoke admin --file {secrets['holdfast-tokens']}/tokens.json")
+    wait("the token is refused", lambda: http(request) == 401)
+
+    print("== pod 0 loses its volume while the others are down, and founds no second cluster")
+    first.lose_volume()
+    second.stop()
+    third.stop()
+    first.start()
+    wait("pod 0 waits", lambda: "waiting for the other seeds" in first.log.read_text())
+    second.start()
+    third.start()
+    wait_until_healed(first)
+    lost = [str(each["node"]) for each in members(third) if each["status"] == "up" and third.host not in each["address"]]
+    second.lose_volume()
+    assert first.cli("counter increment alice") == "2"
+
+    print("== two empty pods found none either, and join after a recovery")
+    first.lose_volume()
+    for pod in first, second:
+        pod.start()
+    for pod in first, second:
+        wait("the pod waits", lambda: "no seed has taken this node in" in pod.log.read_text())
+        assert not pod.passes_probes()
+    third.cli(f"cluster recover {' '.join(lost)} --yes")
+    perform("kubectl rollout status statefulset/holdfast")
+    first.cli("cluster wait 3 --settled")
+    assert first.cli("counter increment alice") == "3"
+    stop_all()
+
+    print("== the manifest with the application's image")
+    MANIFEST.write_text(MANIFEST.read_text().replace("image: holdfast:", "image: shop:"))
+    perform(f"kubectl apply -f {MANIFEST}")
+    perform("kubectl rollout status statefulset/holdfast")
+    pod = containers["holdfast-1"]
+    pod.cli("cluster wait 3 --settled")
+    pod.lose_volume()
+    pod.start()
+    wait_until_healed(pod)
+    stop_all()
+
+
+def main():
+    os.chdir(WORK)
+    perform("holdfast init shop --holdfast holdfast")
+    compose = yaml.safe_load((WORK / "shop/compose.yaml").read_text())["services"]
+    images["shop"] = build("shop/Dockerfile", APPLICATION, {None: "shop", **compose["node1"]["build"]["additional_contexts"]})
+    os.chdir("holdfast")
+    follow("Build the image")
+
+    # Only building needs the machine's network.
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+        sys.exit("Cannot create a network namespace.")
+    sh(f"mount -t tmpfs none /run; ip link add lan up type bridge; ip address add 10.0.0.1/24 dev lan; touch {HOSTS}")
+    try:
+        try_docker(compose)
+        try_kubernetes()
+    finally:
+        for container in containers.values():
+            print(f"-- {container.host}\n{container.log.read_text()[-3000:]}")
+    print("The images and the manifest do what the documents say.")
+
+
+main()
