@@ -34,6 +34,7 @@ public struct DirectoryState: Hashable, Codable, Sendable {
     package internal(set) var acts: [OperatorAct] = []
     /// The request ids of the newest changes, oldest first. From format 4 on.
     package private(set) var requests: [String] = []
+    package internal(set) var archiving = ArchiveRecord()
 
     private static let requestsMax = 256
 
@@ -127,7 +128,7 @@ extension DirectoryState {
     private enum CodingKeys: String, CodingKey {
         case recoveries
         case cluster, members, kinds, shards, directoryVoters, nextNode, nextGroup, formatFloor, pausedEffects,
-            timersHeldBefore, copysets, zoneRenamedAt, acts, requests
+            timersHeldBefore, copysets, zoneRenamedAt, acts, requests, archiving
     }
 
     public init(from decoder: any Decoder) throws {
@@ -147,6 +148,7 @@ extension DirectoryState {
         zoneRenamedAt = try values.decodeIfPresent(Int64.self, forKey: .zoneRenamedAt)
         acts = try values.decodeIfPresent([OperatorAct].self, forKey: .acts) ?? []
         requests = try values.decodeIfPresent([String].self, forKey: .requests) ?? []
+        archiving = try values.decodeIfPresent(ArchiveRecord.self, forKey: .archiving) ?? ArchiveRecord()
     }
 
     public func encode(to encoder: any Encoder) throws {
@@ -166,6 +168,7 @@ extension DirectoryState {
         try values.encodeIfPresent(zoneRenamedAt, forKey: .zoneRenamedAt)
         if !acts.isEmpty { try values.encode(acts, forKey: .acts) }
         if !requests.isEmpty { try values.encode(requests, forKey: .requests) }
+        if archiving != ArchiveRecord() { try values.encode(archiving, forKey: .archiving) }
     }
 
     /// The events that carry out `command`; none if nothing is left to do.

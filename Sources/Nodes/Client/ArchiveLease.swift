@@ -1,0 +1,205 @@
+internal import Foundation
+internal import HoldfastDirectory
+package import HoldfastEntities
+internal import HoldfastJSON
+package import HoldfastPrimitives
+package import HoldfastProtocol
+package import Logging
+internal import Synchronization
+
+/// The right to write the cluster's archive, until another archiver takes over.
+package final class ArchiveLease: Sendable {
+    /// Greater than that of every earlier archiver.
+    package let number: UInt64
+
+    private struct State {
+        var archive: UniqueID?
+        /// Not yet reported.
+        var positions: [ArchivePosition]?
+        var error: String?
+    }
+
+    private let cluster: any ClusterAccess
+    private let archiver: ArchiverIdentity
+    private let logger: Logger
+    private let state: Mutex<State>
+
+    /// Between renewals, and between the claims of an archiver that waits.
+    fileprivate static let interval = Duration.milliseconds(500)
+    private static let taken = Failure(.conflict, "another archiver has taken over")
+
+    fileprivate init(
+        _ record: ArchiveRecord, of archiver: ArchiverIdentity, _ cluster: any ClusterAccess, _ log: Logger
+    ) {
+        (number, self.archiver, self.cluster, logger) = (record.lease, archiver, cluster, log)
+        state = Mutex(State(archive: record.archive))
+    }
+
+    /// The archive that the cluster has; nil if it has none yet.
+    package var archive: UniqueID? { state.withLock { $0.archive } }
+
+    /// Makes this the cluster's archive. From now on nodes trim only what `archived` reports.
+    package func begin(archive: UniqueID) async throws(Failure) {
+        let record = try await cluster.ask(.beginArchive(archive: archive, lease: number)).record
+        guard holds(record) else { throw Self.taken }
+        state.withLock { $0.archive = record.archive }
+        guard record.archive == archive else {
+            throw Failure(
+                .conflict,
+                "\(archiver.location) is not the cluster's archive. Name the same place for all archivers, or give the "
+                    + "other archive up with `holdfast archive stop`")
+        }
+    }
+
+    /// Renews the lease, so that no other archiver begins in the next seconds.
+    /// - Throws: if another has taken over, or the coordinator does not answer.
+    package func confirm() async throws(Failure) {
+        guard try await renew() else { throw Self.taken }
+    }
+
+    /// Reports a round: the last archived entry of each group. To be called after idle rounds too.
+    /// - Parameter problem: why some groups are not up to date; nil if all are.
+    package func archived(_ ends: [GroupID: (index: LogIndex, term: Term)], problem: String? = nil) {
+        let positions = ends.map { ArchivePosition(group: $0.key, index: $0.value.index, term: $0.value.term) }
+        note(problem, positions)
+    }
+
+    /// Reports why a round has failed.
+    package func failed(_ reason: String) { note(reason, nil) }
+
+    private func note(_ error: String?, _ positions: [ArchivePosition]?) {
+        let before = state.withLock { state in
+            defer { (state.error, state.positions) = (error, positions ?? state.positions) }
+            return state.error
+        }
+        if let error, before == nil { logger.warning("cannot archive; trying again", metadata: ["error": "\(error)"]) }
+        if error == nil, before != nil { logger.info("the archive is up to date again") }
+    }
+
+    private func holds(_ record: ArchiveRecord) -> Bool { record.lease == number && record.archiver == archiver }
+
+    /// Positions whose report is lost go with the next round's.
+    /// - Returns: false if another archiver has taken over.
+    private func renew(timeout: Duration = .seconds(10)) async throws(Failure) -> Bool {
+        let progress = state.withLock {
+            ArchiveProgress(lease: number, positions: $0.positions.take(), error: $0.error)
+        }
+        return holds(try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), timeout).record)
+    }
+
+    /// Returns when another archiver has taken over, or `body` has returned.
+    /// - Returns: whether `body` has returned.
+    fileprivate func run(
+        _ body: @escaping @Sendable (ArchiveLease) async throws -> Void,
+        isPermanent: @escaping @Sendable (any Error) -> Bool
+    ) async throws -> Bool {
+        try await withThrowingTaskGroup(of: Bool.self) { group in
+            group.addTask { [self] in
+                while (try? await renew(timeout: .seconds(1))) != false { try await Task.sleep(for: Self.interval) }
+                return false
+            }
+            group.addTask { [self] in
+                while true {
+                    do {
+                        try await body(self)
+                        return true
+                    } catch {
+                        try Task.checkCancellation()
+                        if error as? Failure == Self.taken { return false }
+                        if isPermanent(error) { throw error }
+                        failed((error as? Failure)?.message ?? "\(error)")
+                    }
+                    try await Task.sleep(for: .seconds(1))
+                }
+            }
+            defer { group.cancelAll() }
+            return try await group.next() ?? false
+        }
+    }
+
+    /// If this fails, the lease expires.
+    fileprivate func release() async { _ = try? await cluster.ask(.releaseArchive(lease: number), Self.interval) }
+}
+
+extension ClusterAccess {
+    /// Runs `body` whenever this is the cluster's one archiver, until it returns or the task is cancelled.
+    ///
+    /// `body` is cancelled when another archiver takes over. If it throws, the error is reported to the cluster, and
+    /// it is called again.
+    /// - Parameters:
+    ///   - name: describes this archiver to people; nil for its process and host.
+    ///   - isPermanent: whether an error of `body` should end the archiver.
+    /// - Throws: `format-holdout` before `cluster finalize`.
+    package func whileArchiving(
+        to location: String, as name: String? = nil, logger: Logger,
+        isPermanent: @escaping @Sendable (any Error) -> Bool = { _ in false },
+        _ body: @escaping @Sendable (ArchiveLease) async throws -> Void
+    ) async throws {
+        let name = name ?? "process \(getpid()) on \(localHostName())"
+        let archiver = ArchiverIdentity(id: .random(), name: name, location: location)
+        var isDone = false
+        while !isDone {
+            let lease = ArchiveLease(try await claim(as: archiver, logger), of: archiver, self, logger)
+            logger.info("archiving", metadata: ["archive": "\(location)"])
+            do { isDone = try await lease.run(body, isPermanent: isPermanent) } catch {
+                await lease.release()
+                throw error
+            }
+            await lease.release()
+        }
+    }
+
+    /// Waits until the lease is free.
+    private func claim(as archiver: ArchiverIdentity, _ logger: Logger) async throws -> ArchiveRecord {
+        var isLogged = false
+        while true {
+            try Task.checkCancellation()
+            do throws(Failure) {
+                let record = try await ask(.claimArchive(archiver: archiver, progress: nil), .seconds(1)).record
+                if record.archiver == archiver { return record }
+                if let other = record.archiver, !isLogged {
+                    logger.info(
+                        "another archiver runs; waiting to take over",
+                        metadata: ["archiver": "\(other.name)", "archive": "\(other.location)"])
+                    isLogged = true
+                }
+            } catch {
+                if error.code.rawValue == DirectoryRefusal.Code.formatHoldout.rawValue { throw error }
+            }
+            try await Task.sleep(for: ArchiveLease.interval)
+        }
+    }
+
+    /// Ends archiving for good, so that nodes trim without waiting for the archive. The archive itself stays.
+    /// - Returns: where the archive is; nil if the cluster has none.
+    /// - Throws: `.conflict` while an archiver runs.
+    package func stopArchiving(timeout: Duration) async throws(Failure) -> String? {
+        let before = try await ask(.archivePositions(groups: []), timeout).record
+        guard let archive = before.archive, let last = before.archiver else { return nil }
+        // The lease of an archiver that was just killed must expire first.
+        let end = ContinuousClock.now + .milliseconds(ArchiveRequest.leaseLength.milliseconds) + ArchiveLease.interval
+        while true {
+            let isLast = ContinuousClock.now >= end
+            let record = try await ask(.stopArchive(archive: archive), timeout).record
+            guard record.archive == archive else { return last.location }
+            guard !isLast, (try? await Task.sleep(for: ArchiveLease.interval)) != nil else {
+                throw Failure(
+                    .conflict,
+                    "\((record.archiver ?? last).name) is archiving, so nothing was changed. First end `holdfast "
+                        + "archive run`, and restart all nodes without the setting `archive`")
+            }
+        }
+    }
+
+    package func ask(_ request: ArchiveRequest, _ timeout: Duration = .seconds(10)) async throws(Failure)
+        -> ArchiveAnswer
+    {
+        let response = await perform(.cluster(.directory((try? JSON.encode(request)) ?? [])), timeout: timeout)
+        // A coordinator of release 0.3 does not know the request.
+        if case .failed(let failed) = response, failed.failure.code == .malformed {
+            let refusal = DirectoryRefusal.archiveNeedsFormat
+            throw Failure(Failure.Code(refusal.code.rawValue), refusal.message)
+        }
+        return try response.decoded()
+    }
+}
