@@ -1,4 +1,5 @@
 import HoldfastCLI
+import HoldfastS3
 
 /// The `holdfast` binary.
 @main
@@ -10,5 +11,8 @@ struct Binary {
         return program
     }
 
-    static func main() async { await program.main() }
+    static func main() async {
+        S3Support.enable()
+        await program.main()
+    }
 }
