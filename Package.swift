@@ -1,4 +1,14 @@
 // swift-tools-version: 6.2
+//
+// The scripts in tools set these environment variables. Applications need none of them.
+//
+//   HOLDFAST_TESTS=A,B        keeps only these test suites, which shortens their build
+//   HOLDFAST_OPTIMIZE         optimizes the core, the journal and the simulator in a debug build (tools/lib/build-tests)
+//   HOLDFAST_CHECKED_ACCESS   checks exclusive access where release programs skip that (tools/simulate)
+//   HOLDFAST_FUZZ             builds Tests/Fuzz as a program instead of a test suite (tools/fuzz)
+//   HOLDFAST_MACROS           adds entities with macros to FixedWork (tools/benchmarks/guard --macros)
+//   HOLDFAST_RELEASES         adds the programs of earlier releases (tools/system/releases)
+
 import CompilerPluginSupport
 import PackageDescription
 
@@ -19,6 +29,7 @@ let package = Package(
         .library(name: "HoldfastPostgreSQL", targets: ["HoldfastPostgreSQL"]),
         .executable(name: "holdfast", targets: ["HoldfastBinary"]),
         .executable(name: "holdfast-examples", targets: ["HoldfastExamples"]),
+        .executable(name: "holdfast-demo", targets: ["HoldfastDemo"]),
         // For tools/benchmarks/Parts. Not part of the API.
         .library(
             name: "_HoldfastParts",
@@ -147,6 +158,8 @@ let package = Package(
             name: "HoldfastBinary",
             dependencies: ["HoldfastCLI", "HoldfastCertificates", "HoldfastOperations", "HoldfastS3", .argumentParser],
             path: "Sources/Programs/Holdfast"),
+        // For tools/demo: `holdfast` without the parts that need a second BoringSSL and an HTTP client.
+        .executableTarget(name: "HoldfastDemo", dependencies: ["HoldfastCLI"], path: "Sources/Programs/Demo"),
         .module("API/HoldfastCommands", ["HoldfastCLI", "Holdfast", .serviceLifecycle]),
         // Applications can copy Examples, with its imports. ExampleRuns demonstrates and tests it with real processes.
         .executableTarget(
@@ -154,7 +167,7 @@ let package = Package(
             dependencies: [
                 "Holdfast", "HoldfastCLI", "HoldfastCommands", "HoldfastOperations", "HoldfastProcesses",
                 "HoldfastReadModels", "HoldfastTesting", "HoldfastWebhooks", .argumentParser, .logging,
-            ], path: "Sources/Programs", exclude: ["CLI", "Holdfast", "Macros", "Starter"],
+            ], path: "Sources/Programs", exclude: ["CLI", "Demo", "Holdfast", "Macros", "Starter"],
             sources: ["ExampleRuns", "Examples"]),
 
         // Generates an entity's names, lists and coding. Only packages that import it build swift-syntax.
@@ -171,17 +184,14 @@ let package = Package(
         // Effects as HTTP requests. Only packages that import it build its HTTP client.
         .module(
             "API/HoldfastWebhooks",
-            [
-                "HoldfastNode", "HoldfastJSON", .product(name: "AsyncHTTPClient", package: "async-http-client"),
-                .crypto, .nioCore, .product(name: "NIOHTTP1", package: "swift-nio"),
-            ]),
+            ["HoldfastNode", "HoldfastJSON", .asyncHTTPClient, .crypto, .nioCore, .nioHTTP1]),
 
         // Archives in S3. Only packages that import it build its HTTP client.
         .module(
             "API/HoldfastS3",
             [
-                "HoldfastArchive", .product(name: "AsyncHTTPClient", package: "async-http-client"), .crypto, .nioCore,
-                .product(name: "NIOHTTP1", package: "swift-nio"),
+                "HoldfastArchive", "HoldfastOperations", "HoldfastProcesses", .asyncHTTPClient, .crypto, .nioCore,
+                .nioHTTP1,
             ]),
 
         // Read models in SQLite. Only packages that import it build GRDB.
@@ -236,7 +246,8 @@ let package = Package(
             dependencies: ["Holdfast", "HoldfastSchemas", "HoldfastWebhooks", .inMemoryLogging, .nioEmbedded]),
         .testTarget(name: "LinearizabilityTests", dependencies: ["HoldfastLinearizability"]),
         .testTarget(name: "OperationsTests", dependencies: ["HoldfastOperations"]),
-        .testTarget(name: "ArchiveTests", dependencies: ["HoldfastArchive", "HoldfastS3"]),
+        .testTarget(
+            name: "ArchiveTests", dependencies: ["HoldfastArchive", "HoldfastS3", .nioCore, .nioHTTP1, .nioPosix]),
         .testTarget(name: "ProcessesTests", dependencies: ["HoldfastProcesses"]),
         .testTarget(
             name: "GatewayTests",
@@ -337,6 +348,7 @@ for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "0
 /// What several targets use of other packages.
 extension Target.Dependency {
     static let argumentParser: Self = .product(name: "ArgumentParser", package: "swift-argument-parser")
+    static let asyncHTTPClient: Self = .product(name: "AsyncHTTPClient", package: "async-http-client")
     static let coreMetrics: Self = .product(name: "CoreMetrics", package: "swift-metrics")
     static let crypto: Self = .product(name: "Crypto", package: "swift-crypto")
     static let dequeModule: Self = .product(name: "DequeModule", package: "swift-collections")
@@ -345,6 +357,7 @@ extension Target.Dependency {
     static let logging: Self = .product(name: "Logging", package: "swift-log")
     static let nioCore: Self = .product(name: "NIOCore", package: "swift-nio")
     static let nioEmbedded: Self = .product(name: "NIOEmbedded", package: "swift-nio")
+    static let nioHTTP1: Self = .product(name: "NIOHTTP1", package: "swift-nio")
     static let nioPosix: Self = .product(name: "NIOPosix", package: "swift-nio")
     static let nioSSL: Self = .product(name: "NIOSSL", package: "swift-nio-ssl")
     static let serviceLifecycle: Self = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
