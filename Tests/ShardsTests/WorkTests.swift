@@ -240,7 +240,7 @@ import Testing
         _ = try leader.run(Self.command("stop", work: last.id), wall: WallTime(milliseconds: 12 * day))
         #expect(leader.replica.machine.allWork.isEmpty)
         let refused = try leader.send(Self.command("nightly", #"{"cron":"0 3 30 2 *"}"#))
-        #expect(refused.code == .unstorable && leader.replica.machine.allWork.isEmpty)
+        #expect(refused.code == .malformed && leader.replica.machine.allWork.isEmpty)
     }
 
     @Test func `timers that were due before a restore wait for a word, on every owner, and later ones do not`() throws {

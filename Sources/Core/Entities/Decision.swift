@@ -26,6 +26,11 @@ public struct Decision<Event, Reply> {
         self.init(events: [event], reply: reply)
     }
 
+    /// Several events and a reply: `Decision(.used(units: 5), .warned, reply: left)`.
+    @inlinable public init(_ first: Event, _ second: Event, _ more: Event..., reply: Reply) {
+        self.init(events: [first, second] + more, reply: reply)
+    }
+
     /// A reply; nothing changes.
     @inlinable public static func reply(_ reply: Reply) -> Decision { Decision(events: [], reply: reply) }
 }
@@ -129,7 +134,8 @@ extension Decision {
     /// A timer that is set again with the same expression and zone keeps its time, even if it is overdue. So a program
     /// can set it at every start.
     ///
-    /// The decision fails if the expression is malformed or never due, or if the zone does not exist.
+    /// The command fails with ``Failure/Code/malformed`` if the expression is invalid or never due, or if the zone does
+    /// not exist. So both may come from a caller, who then gets HTTP 400 and the reason.
     /// - Parameters:
     ///   - cron: minute, hour, day of the month, month, weekday. Each is `*` or a list of numbers and ranges, with
     ///     steps and names: `*/15`, `1,15`, `9-17`, `MON-FRI`. Where both the day and the weekday are restricted, one
@@ -139,11 +145,9 @@ extension Decision {
     /// - SeeAlso: crontab(5)
     public func at<C: Command>(cron: String, in zone: String, as name: String, send command: C) -> Decision
     where C.Target.Event == Event {
-        setting(name, command) { order throws(Failure) in
-            let schedule = Schedule(cron: cron, zone: zone)
-            _ = try schedule.next(after: Moment(milliseconds: 0))
-            order.schedule = schedule
-        }
+        let schedule = Schedule(cron: cron, zone: zone)
+        do throws(Failure) { _ = try schedule.next(after: Moment(milliseconds: 0)) } catch { return failing(error) }
+        return setting(name, command) { order throws(Failure) in order.schedule = schedule }
     }
 
     /// Cancels the entity's timer of that name, if it has one.
@@ -204,12 +208,18 @@ extension Decision {
         }
     }
 
-    /// Errors are kept and fail the whole decision later, so that an author can chain these calls without `try`.
     private func adding(_ action: () throws(Failure) -> Action) -> Decision {
         var decision = self
         do throws(Failure) { decision.chain = ActionChain(chain, adding: try action()) } catch {
-            decision.problem = decision.problem ?? error
+            return failing(Failure(.unstorable, error.message))
         }
+        return decision
+    }
+
+    /// The first error is kept and fails the whole decision later, so that an author can chain calls without `try`.
+    private func failing(_ failure: Failure) -> Decision {
+        var decision = self
+        decision.problem = problem ?? failure
         return decision
     }
 }

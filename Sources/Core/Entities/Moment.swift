@@ -1,6 +1,8 @@
 package import HoldfastPrimitives
 
 /// A point in time as a shard knows it: whole milliseconds since 1970-01-01T00:00:00Z. As JSON a number.
+///
+/// With Foundation, `Date(moment)` and `Moment(date)` convert, and `day(in:)` gives the date in a time zone.
 public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
     /// Since 1970-01-01T00:00:00Z.
     public var milliseconds: Int64
@@ -8,6 +10,14 @@ public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConve
     /// The moment that many milliseconds after 1970-01-01T00:00:00Z.
     public init(milliseconds: Int64) { self.milliseconds = milliseconds }
     package init(_ time: WallTime) { milliseconds = time.milliseconds }
+
+    /// Reads a time with its zone, such as `2026-03-01T12:00:00Z` or `2026-03-01T21:00:00.250+09:00`; nil for any other
+    /// text. Digits beyond milliseconds are dropped.
+    @_disfavoredOverload
+    public init?(iso8601 text: String) {
+        guard let time = WallTime(iso8601: text) else { return nil }
+        self.init(time)
+    }
 
     /// Reads a number.
     public init(from decoder: any Decoder) throws {
@@ -26,6 +36,10 @@ public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConve
         let (sum, isOverflow) = left.milliseconds.addingReportingOverflow(right.wholeMilliseconds)
         return Moment(milliseconds: isOverflow ? (right < .zero ? .min : .max) : sum)
     }
+
+    /// Advances a moment, such as a test's clock: `tester.context.now += .hours(1)`. Saturates.
+    @_disfavoredOverload
+    public static func += (left: inout Moment, right: Duration) { left = left + right }
 
     /// The time from `right` to `left`.
     public static func - (left: Moment, right: Moment) -> Duration {

@@ -304,7 +304,7 @@ final class TypedKind<E: Entity>: Sendable {
             }
             if let problem = decision.problem {
                 throw Failure(
-                    .unstorable, "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
+                    problem.code, "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
             }
             let (reply, count) = (try write(decision.reply, replies, as: "the reply of \(name)"), decision.events.count)
             guard count > 0 else { return .unchanged(CommandResult(json: reply), decision.actions) }
