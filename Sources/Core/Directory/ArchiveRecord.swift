@@ -28,27 +28,35 @@ package struct ArchiverIdentity: Hashable, Codable, Sendable {
     }
 }
 
-/// The events of one entry of the directory. Those of the archive are not cases of `DirectoryEvent`, as programs may
+/// The events of one entry of the directory. Those of format 4 are not cases of `DirectoryEvent`, as programs may
 /// switch over that.
 package enum DirectoryEvents: Codable, Sendable {
     case general([DirectoryEvent])
     case archiveChanged(ArchiveRecord)
+    /// Restores have multiplied the shards of a kind, which had these numbers of them.
+    case shardsMultiplied(kind: String, from: [Int])
 
-    private enum ArchiveEvent: Codable { case archiveChanged(record: ArchiveRecord) }
+    private enum NewerEvent: Codable {
+        case archiveChanged(record: ArchiveRecord)
+        case shardsMultiplied(kind: String, from: [Int])
+    }
 
     package init(from decoder: any Decoder) throws {
         do { self = .general(try [DirectoryEvent](from: decoder)) } catch {
-            guard let events = try? [ArchiveEvent](from: decoder), events.count == 1,
-                case .archiveChanged(let record) = events[0]
-            else { throw error }
-            self = .archiveChanged(record)
+            guard let events = try? [NewerEvent](from: decoder), events.count == 1 else { throw error }
+            switch events[0] {
+            case .archiveChanged(let record): self = .archiveChanged(record)
+            case .shardsMultiplied(let kind, let counts): self = .shardsMultiplied(kind: kind, from: counts)
+            }
         }
     }
 
     package func encode(to encoder: any Encoder) throws {
         switch self {
         case .general(let events): try events.encode(to: encoder)
-        case .archiveChanged(let record): try [ArchiveEvent.archiveChanged(record: record)].encode(to: encoder)
+        case .archiveChanged(let record): try [NewerEvent.archiveChanged(record: record)].encode(to: encoder)
+        case .shardsMultiplied(let kind, let counts):
+            try [NewerEvent.shardsMultiplied(kind: kind, from: counts)].encode(to: encoder)
         }
     }
 }
@@ -58,6 +66,8 @@ extension DirectoryState {
         switch events {
         case .general(let events): for event in events { apply(event) }
         case .archiveChanged(let record): archiving = record
+        case .shardsMultiplied(let kind, let counts):
+            for position in kinds.indices where kinds[position].name == kind { kinds[position].formerShards = counts }
         }
     }
 }

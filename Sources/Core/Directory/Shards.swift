@@ -1,6 +1,6 @@
 public import HoldfastPrimitives
 
-/// A kind of entity and its shards. The number of shards is fixed when the kind is registered.
+/// A kind of entity and its shards. Their number is set when the kind is registered, and only a restore multiplies it.
 public struct KindRecord: Hashable, Codable, Sendable {
     public var name: String
     /// 1…`Limits.shardsPerKindMax`.
@@ -9,6 +9,8 @@ public struct KindRecord: Hashable, Codable, Sendable {
     public var replication: Int
     /// Shard `n` is group `firstGroup + n`.
     public var firstGroup: GroupID
+    /// The numbers of shards that it had before restores multiplied them, ascending; nil if none did.
+    package var formerShards: [Int]?
 
     public init(name: String, shards: Int, replication: Int, firstGroup: GroupID) {
         self.name = name
@@ -16,6 +18,9 @@ public struct KindRecord: Hashable, Codable, Sendable {
         self.replication = replication
         self.firstGroup = firstGroup
     }
+
+    /// Whether a program may ask for this number of shards: the kind has it, or had it before a restore.
+    package func accepts(shards count: Int) -> Bool { count == shards || formerShards?.contains(count) == true }
 
     /// The number of the shard that contains `entity`. Part of the disk format: never change it.
     public func shard(of entity: [UInt8]) -> Int {
@@ -116,10 +121,10 @@ extension DirectoryState {
             )
         }
         if let known = kind(name) {
-            guard known.shards == count else {
+            guard known.accepts(shards: count) else {
                 throw DirectoryRefusal(
                     .shardCountFixed,
-                    "'\(name)' has \(known.shards) shards, fixed when it was registered, not \(count); ask for \(known.shards), or use another kind"
+                    "'\(name)' has \(known.shards) shards, fixed when it was registered, not \(count); ask for \(known.shards), use another kind, or multiply them with `journal restore --shards`"
                 )
             }
             guard replication == nil || replication == known.replication else {

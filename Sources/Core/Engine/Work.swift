@@ -49,7 +49,8 @@ extension Engine {
     /// The id in `outbox list`, so that operators can find the effect, and the nonce. An effect from below format floor 3
     /// has none, as programs of release 0.2 use the id alone.
     private func key(of item: WorkItem, _ order: EffectOrder, in replica: Replica) -> String {
-        let id = "\(replica.name)-\(item.id)"
+        let shard = order.shard.map { "\(replica.kind)/\($0)" } ?? replica.name
+        let id = "\(shard)-\(item.id)"
         return order.nonce.map { "\(id)-\(String($0, radix: 16))" } ?? id
     }
 

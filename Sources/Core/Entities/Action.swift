@@ -158,6 +158,9 @@ package struct EffectOrder: Codable, Hashable, Sendable {
     package var failed: FollowUp?
     /// Random: makes the effect's key unique across clusters and restored copies. Nil below format floor 3.
     package var nonce: UInt64?
+    /// The number of the shard that asked for it, if a restore has moved its entity to another. Its key keeps that
+    /// shard's name, as the handler may have seen it. From format 4 on.
+    package var shard: Int?
     /// As `Action.flow`.
     package var flow: UInt64?
 }
@@ -385,7 +388,9 @@ extension EffectOrder {
             effect: try json.member("effect").string(), payload: try json.member("payload").text(),
             done: try json.optionalMember("done").map(FollowUp.init),
             failed: try json.optionalMember("failed").map(FollowUp.init),
-            nonce: try json.optionalMember("nonce")?.uint64(), flow: try json.optionalMember("flow")?.uint64())
+            nonce: try json.optionalMember("nonce")?.uint64(),
+            shard: try json.optionalMember("shard").map { Int(clamping: try $0.int64()) },
+            flow: try json.optionalMember("flow")?.uint64())
     }
 
     fileprivate func write(to json: inout JSONWriter) {
@@ -394,6 +399,7 @@ extension EffectOrder {
         if let done { json.object("done") { done.write(to: &$0) } }
         if let failed { json.object("failed") { failed.write(to: &$0) } }
         if let nonce { json.member("nonce", nonce) }
+        if let shard { json.member("shard", Int64(shard)) }
         if let flow { json.member("flow", flow) }
     }
 }

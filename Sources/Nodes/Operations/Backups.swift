@@ -126,13 +126,25 @@ public enum Backups {
         _ path: String, to folder: String, until moment: Moment? = nil,
         progress: @escaping OperationProgress = { _, _ in }
     ) throws(OperationFailure) {
+        try restore(path, to: folder, until: moment, shards: [:], progress: progress)
+    }
+
+    /// Restores a backup, and gives kinds more shards. Programs that ask for the earlier number still start.
+    ///
+    /// - Parameter shards: the new numbers by kind, each a multiple of the backup's: `["counter": 40]`.
+    /// - Throws: also `.usage` for a number that is no multiple or too high, and `.noSuchThing` for an unknown kind.
+    public static func restore(
+        _ path: String, to folder: String, until moment: Moment? = nil, shards: [String: Int],
+        progress: @escaping OperationProgress = { _, _ in }
+    ) throws(OperationFailure) {
         try requireNew(folder)
         do {
             let source = try BackupSource(path)
             defer { source.reader.close() }
+            try Restoration.check(shards: shards, in: source.reader)
             _ = try source.verify()
             var restoration = try Restoration(
-                source.reader, until: moment.map { WallTime(milliseconds: $0.milliseconds) })
+                source.reader, until: moment.map { WallTime(milliseconds: $0.milliseconds) }, shards: shards)
             try restoration.requireAllShards(otherwise: "Nothing was made.")
             let total = try source.reader.rowCountMax()
             try restoration.write(to: folder) { progress($0, total) }

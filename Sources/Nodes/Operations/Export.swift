@@ -42,7 +42,8 @@ package enum Exporter {
                 cluster: try reader.identity().cluster?.description ?? "",
                 exportedAt: Timestamp.iso8601(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)),
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
-                    ExportLine.Header.Kind(name: $0.name, shards: $0.shards, replication: $0.replication)
+                    ExportLine.Header.Kind(
+                        name: $0.name, shards: $0.shards, replication: $0.replication, formerShards: $0.formerShards)
                 }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects))
         var entries = 0
         func writeEntries(of shard: ShardStatus, from first: LogIndex, through last: LogIndex? = nil) throws {
@@ -90,6 +91,13 @@ enum ExportLine {
             var name: String
             var shards: Int
             var replication: Int
+            /// As `KindRecord.formerShards`.
+            var formerShards: [Int]?
+
+            enum CodingKeys: String, CodingKey {
+                case name, shards, replication
+                case formerShards = "former_shards"
+            }
         }
 
         enum CodingKeys: String, CodingKey {

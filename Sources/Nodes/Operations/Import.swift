@@ -89,8 +89,10 @@ package struct Importer {
             summary.pausedEffects = header.pausedEffects
             return header.kinds.map { kind in
                 defer { first &+= UInt32(clamping: kind.shards) }
-                return KindRecord(
+                var record = KindRecord(
                     name: kind.name, shards: kind.shards, replication: kind.replication, firstGroup: GroupID(first))
+                record.formerShards = kind.formerShards
+                return record
             }
         } catch {
             throw invalid(lines, "\(error)")

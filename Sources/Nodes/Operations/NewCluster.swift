@@ -1,10 +1,10 @@
 import Foundation
-import HoldfastDirectory
-import HoldfastEngine
+package import HoldfastDirectory
+package import HoldfastEngine
 import HoldfastJSON
 package import HoldfastJournal
 import HoldfastNode
-import HoldfastPrimitives
+package import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
@@ -62,6 +62,16 @@ enum NewCluster {
         commands.append(.holdTimers(before: now.milliseconds))
         let term = Term(1)
         var entries: [Entry] = []
+        func append(_ events: DirectoryEvents) throws {
+            state.apply(all: events)
+            let record = EntryRecord(
+                entity: [], firstRevision: 0, events: try JSON.encode(events), request: nil, fingerprint: 0, reply: [],
+                recordedAt: now)
+            entries.append(
+                Entry(
+                    following: entries.last?.checksum ?? 0, term: term, index: LogIndex(UInt64(entries.count + 1)),
+                    type: .record, payload: record.encoded()))
+        }
         for command in commands {
             var events = try state.decide(command)
             if command == commands.last {
@@ -70,14 +80,11 @@ enum NewCluster {
                     subject: old.map { "a backup of cluster \($0.cluster)" } ?? "an export")
                 events += try (old?.acts ?? []).map { .acted(act: $0) } + state.record(act, at: now.milliseconds)
             }
-            for event in events { state.apply(event) }
-            let record = EntryRecord(
-                entity: [], firstRevision: 0, events: try JSON.encode(events), request: nil, fingerprint: 0, reply: [],
-                recordedAt: now)
-            entries.append(
-                Entry(
-                    following: entries.last?.checksum ?? 0, term: term, index: LogIndex(UInt64(entries.count + 1)),
-                    type: .record, payload: record.encoded()))
+            try append(.general(events))
+        }
+        for kind in kinds {
+            guard let counts = kind.formerShards else { continue }
+            try append(.shardsMultiplied(kind: kind.name, from: counts))
         }
         var batch = WriteBatch()
         // The first command has made the founder a member.
@@ -148,7 +155,7 @@ extension ShardRecord {
 
 extension WriteBatch {
     /// Starts a group's log after a checkpoint that replaces its earlier entries.
-    mutating func startLog(_ group: GroupID, after checkpoint: WholeCheckpoint) {
+    package mutating func startLog(_ group: GroupID, after checkpoint: WholeCheckpoint) {
         hardState(group, term: checkpoint.point.term, vote: nil)
         installSnapshot(group, at: checkpoint.point, checkpoint.state)
     }
@@ -173,7 +180,7 @@ extension JournalFile {
 
 extension JournalReader {
     /// Reads a replica's log in batches, none of which is empty.
-    func forEachBatch(
+    package func forEachBatch(
         of replica: ShardStatus, from first: LogIndex, through last: LogIndex? = nil, _ body: ([Entry]) throws -> Void
     ) throws {
         let last = last ?? replica.lastIndex
@@ -195,7 +202,7 @@ extension JournalReader {
     }
 
     /// The directory's state, from its checkpoint and the entries after it.
-    func replayDirectory() throws -> DirectoryState {
+    package func replayDirectory() throws -> DirectoryState {
         let noCluster = OperationFailure.noSuchThing("\(path) has no data: its node had not joined a cluster yet.")
         guard let replica = try shards().first(where: { $0.group == .directory }) else { throw noCluster }
         var state = DirectoryState()
@@ -207,7 +214,7 @@ extension JournalReader {
         try forEachBatch(of: replica, from: checkpoint?.point.index.next ?? LogIndex(1)) { entries in
             for entry in entries where entry.type == .record {
                 let record = try EntryRecord(encoded: entry.payload)
-                for event in try JSON.decode([DirectoryEvent].self, from: record.events) { state.apply(event) }
+                state.apply(all: try JSON.decode(DirectoryEvents.self, from: record.events))
             }
         }
         guard state.isFounded else { throw noCluster }

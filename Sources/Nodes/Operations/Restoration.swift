@@ -13,7 +13,7 @@ import HoldfastShards
 /// Writes a new journal from another one: the same shards, entries, indexes, terms and times, with a single member.
 ///
 /// Entries that changed a shard's members are replaced by ones with the new node, so all later checksums are
-/// recomputed. Of the old directory only the kinds are kept.
+/// recomputed. Of the old directory only the kinds are kept. A kind may get more shards; see `ShardSplitter`.
 package struct Restoration {
     package struct Summary: Encodable {
         package var cluster: String
@@ -35,6 +35,9 @@ package struct Restoration {
         /// With `--erasures`: listed entities that are restored all the same.
         package var notErased: [NotErased]?
 
+        /// With `--shards`: the kinds that get more shards.
+        package var multiplied: [Multiplied]?
+
         /// Handlers that were paused, and still are; nil for none.
         package var pausedEffects: [String]?
         /// Shards that were pinned to a node of the old cluster; nil for none.
@@ -45,6 +48,12 @@ package struct Restoration {
             package var kind: String
             package var id: String
             package var arrivedAt: String
+        }
+
+        package struct Multiplied: Encodable {
+            package var kind: String
+            package var from: Int
+            package var to: Int
         }
 
         package struct NotErased: Encodable {
@@ -61,12 +70,25 @@ package struct Restoration {
     private let points: [GroupID: RestorePoint]
     package private(set) var summary = Summary(cluster: "")
     private let erasures: ErasureList?
+    /// As they are in the new cluster.
+    private let kinds: [KindRecord]
+    private var splitter: ShardSplitter
+    private var entriesRead: Int64 = 0
 
-    package init(_ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil) throws {
+    /// - Parameter shards: new numbers of shards, by kind.
+    package init(
+        _ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil, shards: [String: Int] = [:]
+    ) throws {
         self.source = source
         self.erasures = erasures
         if erasures != nil { summary.erased = 0 }
         old = try source.replayDirectory()
+        kinds = try old.kinds(multiplying: shards)
+        let multiplied = zip(old.kinds, kinds).filter { $0.shards != $1.shards }.map {
+            Summary.Multiplied(kind: $0.name, from: $0.shards, to: $1.shards)
+        }
+        splitter = ShardSplitter(Dictionary(uniqueKeysWithValues: multiplied.map { ($0.kind, ($0.from, $0.to)) }))
+        if !multiplied.isEmpty { summary.multiplied = multiplied }
         var replicas: [String: ShardStatus] = [:]
         for shard in try source.shards() where shard.group != .directory { replicas[shard.shard] = shard }
         self.replicas = replicas
@@ -74,7 +96,7 @@ package struct Restoration {
         points =
             try until.map { try Self.points(of: replicas.values.sorted { $0.group < $1.group }, in: source, until: $0) }
             ?? [:]
-        summary.shards = old.shards.count
+        summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
         let pinned = old.shards.filter { $0.pinnedLeader != nil }
         if !pinned.isEmpty { summary.unpinned = pinned.map(\.name) }
@@ -87,6 +109,11 @@ package struct Restoration {
         summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
         let lost = try lostMessages()
         if !lost.isEmpty { summary.lostMessages = lost }
+    }
+
+    /// Refuses impossible numbers of shards at once, as verifying a large backup takes minutes.
+    package static func check(shards: [String: Int], in source: JournalReader) throws {
+        if !shards.isEmpty { _ = try source.replayDirectory().kinds(multiplying: shards) }
     }
 
     /// - Throws: `.refused` if the source lacks shards.
@@ -125,13 +152,29 @@ package struct Restoration {
 
     /// - Parameters:
     ///   - folder: must not exist.
-    ///   - progress: called now and then with the number of entries written.
+    ///   - progress: called now and then with the number of the source's entries that are copied.
     package mutating func write(to folder: String, progress: (Int64) -> Void = { _ in }) throws {
+        if summary.multiplied != nil { try surveyWork() }
         try NewCluster.make(in: folder) { file, cluster in
-            (summary.cluster, summary.shards) = (cluster.description, 0)
+            summary.cluster = cluster.description
             let new = try NewCluster.write(
-                to: file, cluster, kinds: old.kinds, pausedEffects: old.pausedEffects, after: old)
-            for shard in new.shards { try write(shard, to: file, progress) }
+                to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects, after: old)
+            for shard in old.shards {
+                let copies = try splitter.shards(from: shard.id).map { Copy(try new.shard(named: "\($0)")) }
+                try write(shard, as: copies, to: file, progress)
+            }
+        }
+    }
+
+    /// Any shard may have messages for a multiplied kind.
+    private mutating func surveyWork() throws {
+        for shard in old.shards {
+            guard let replica = replicas[shard.name] else { continue }
+            let start = replica.firstIndex > LogIndex(1) ? try source.checkpoint(of: replica.group) : nil
+            var work = try splitter.beginSurvey(of: shard.id, from: start?.state)
+            try source.forEachBatch(of: replica, from: start?.point.index.next ?? LogIndex(1)) { entries in
+                for entry in entries { splitter.survey(entry, &work) }
+            }
         }
     }
 
@@ -164,51 +207,87 @@ package struct Restoration {
 
     // MARK: A shard
 
-    private mutating func write(_ shard: ShardRecord, to file: JournalFile, _ progress: (Int64) -> Void) throws {
-        var batch = WriteBatch()
-        batch.createGroup(shard.newGroup)
-        summary.shards += 1
-        guard let replica = replicas[shard.name] else { return try file.write(batch) }
+    /// A shard of the new cluster, while it is written.
+    private struct Copy {
+        let shard: ShardRecord
         var log = NewLog()
+
+        init(_ shard: ShardRecord) { self.shard = shard }
+    }
+
+    /// - Parameter copies: the shards that it becomes.
+    private mutating func write(
+        _ shard: ShardRecord, as copies: [Copy], to file: JournalFile, _ progress: (Int64) -> Void
+    ) throws {
+        var (copies, batch) = (copies, WriteBatch())
+        for copy in copies { batch.createGroup(copy.shard.newGroup) }
+        try file.write(batch)
+        guard let replica = replicas[shard.name] else { return }
         // A log that does not begin with entry 1 needs its checkpoint.
-        var checkpoint = try source.checkpoint(of: replica.group)
-        var eraser = try eraser(
-            of: replica, kind: shard.kind, from: replica.firstIndex > LogIndex(1) ? checkpoint : nil)
-        if replica.firstIndex > LogIndex(1) {
-            guard var start = checkpoint else {
+        let isTrimmed = replica.firstIndex > LogIndex(1)
+        var checkpoint =
+            isTrimmed || !splitter.changes(kind: shard.kind) ? try source.checkpoint(of: replica.group) : nil
+        var eraser = try eraser(of: replica, shard.id, from: isTrimmed ? checkpoint : nil)
+        if isTrimmed {
+            guard var start = checkpoint.take() else {
                 throw OperationFailure.corrupt(
                     "\(replica.shard) was trimmed, and its checkpoint is missing. Try another backup.")
             }
             try eraser.strip(&start.state)
-            try file.write(batch)
-            batch.removeAll()
-            log.begin(at: replica.firstIndex)
-            try source.forEachBatch(of: replica, from: log.next, through: start.point.index) { read in
-                var retained = WriteBatch()
-                retained.stage(shard.group, entries: log.retain(read.map { ($0.term, $0.type, eraser.pass($0)) }))
-                try file.write(retained)
-                summary.entries += read.count
-                progress(Int64(summary.entries))
-            }
-            let hasEntries = replica.firstIndex <= start.point.index
-            batch.startLog(shard.group, after: hasEntries ? log.rebased(start) : log.begin(after: start))
-            checkpoint = nil
+            try begin(&copies, of: replica, shard.id, at: start, &eraser, file, progress)
         }
-        try file.write(batch)
-        try copy(replica, to: shard.group, &log, checkpoint, &eraser, file, progress)
-        try append(eraser.records(), to: shard.group, &log, file)
+        try copy(replica, shard.id, to: &copies, checkpoint, &eraser, file, progress)
+        let records = eraser.records()
+        for position in copies.indices { try append(records, to: &copies[position], file) }
         if eraser.count > 0 { summary.erased? += eraser.count }
+    }
+
+    /// Writes a trimmed log up to its checkpoint.
+    private mutating func begin(
+        _ copies: inout [Copy], of replica: ShardStatus, _ shard: ShardID, at start: WholeCheckpoint,
+        _ eraser: inout LogEraser, _ file: JournalFile, _ progress: (Int64) -> Void
+    ) throws {
+        for position in copies.indices { copies[position].log.begin(at: replica.firstIndex) }
+        try source.forEachBatch(of: replica, from: replica.firstIndex, through: start.point.index) { read in
+            let split = splitter.split(read.map { $0.with(payload: eraser.pass($0)) }, of: shard)
+            for position in copies.indices {
+                let (group, number) = (copies[position].shard.group, copies[position].shard.number)
+                var batch = WriteBatch()
+                batch.stage(group, entries: copies[position].log.retain(split.map { $0.content(in: number) }))
+                try file.write(batch)
+            }
+            count(read, in: copies, progress)
+        }
+        let hasEntries = replica.firstIndex <= start.point.index
+        for position in copies.indices {
+            var (own, batch) = (start, WriteBatch())
+            own.state = try splitter.split(start.state, of: shard, for: copies[position].shard.number)
+            own = hasEntries ? copies[position].log.rebased(own) : copies[position].log.begin(after: own)
+            batch.startLog(copies[position].shard.group, after: own)
+            try file.write(batch)
+        }
+    }
+
+    private mutating func count(_ read: [Entry], in copies: [Copy], _ progress: (Int64) -> Void) {
+        summary.entries += read.count * copies.count
+        entriesRead += Int64(read.count)
+        progress(entriesRead)
     }
 
     /// Reads a shard's log once, to learn which entities are erased.
     /// - Parameter start: the checkpoint with which a trimmed log begins.
-    private mutating func eraser(of replica: ShardStatus, kind: String, from start: WholeCheckpoint?) throws
+    private mutating func eraser(of replica: ShardStatus, _ shard: ShardID, from start: WholeCheckpoint?) throws
         -> LogEraser
     {
-        let list = erasures?.shards.first { $0.shard == replica.shard }
-        var eraser = LogEraser(list?.erased ?? [], pepper: list?.pepper)
+        // The list may be from before or after a multiplication. All numbers of shards are multiples of the first.
+        let first = old.kind(shard.kind).map { $0.formerShards?.first ?? $0.shards } ?? 1
+        let lists = (erasures?.shards ?? []).filter { list in
+            ShardID(list.shard).map { $0.kind == shard.kind && $0.number % first == shard.number % first } ?? false
+        }
+        var eraser = LogEraser([], pepper: nil)
+        for list in lists { eraser.add(list.erased, pepper: list.pepper) }
         if let start { try eraser.survey(start.state) }
-        if let start, list != nil {
+        if let start, !lists.isEmpty {
             try source.forEachBatch(of: replica, from: replica.firstIndex, through: start.point.index) { entries in
                 for entry in entries { eraser.survey(retained: entry) }
             }
@@ -220,7 +299,7 @@ package struct Restoration {
                 case .laterEvents: "it has events after the listed erasure, which is from another history"
                 case .messagesUnderWay: "it has messages on their way, which would be lost"
                 }
-            let kept = Summary.NotErased(kind: kind, id: String(decoding: entity, as: UTF8.self), reason: reason)
+            let kept = Summary.NotErased(kind: shard.kind, id: String(decoding: entity, as: UTF8.self), reason: reason)
             summary.notErased = (summary.notErased ?? []) + [kept]
         }
         return eraser
@@ -233,38 +312,63 @@ package struct Restoration {
         }
     }
 
-    private func append(_ records: [[UInt8]], to group: GroupID, _ log: inout NewLog, _ file: JournalFile) throws {
+    private func append(_ records: [[UInt8]], to copy: inout Copy, _ file: JournalFile) throws {
         guard !records.isEmpty else { return }
-        let entries = records.map { log.append(term: log.term, .record, $0) }
+        let entries = records.map { copy.log.append(term: copy.log.term, .record, $0) }
         var batch = WriteBatch()
-        batch.append(group, entries)
-        batch.commit(group, entries.last!.index)
+        batch.append(copy.shard.group, entries)
+        batch.commit(copy.shard.group, entries.last!.index)
         try file.write(batch)
     }
 
     private mutating func copy(
-        _ replica: ShardStatus, to group: GroupID, _ log: inout NewLog, _ checkpoint: WholeCheckpoint?,
+        _ replica: ShardStatus, _ shard: ShardID, to copies: inout [Copy], _ checkpoint: WholeCheckpoint?,
         _ eraser: inout LogEraser, _ file: JournalFile, _ progress: (Int64) -> Void
     ) throws {
-        try source.forEachBatch(of: replica, from: log.next, through: points[replica.group]?.through) { read in
-            var entries: [Entry] = []
-            var batch = WriteBatch()
+        try source.forEachBatch(of: replica, from: copies[0].log.next, through: points[replica.group]?.through) {
+            read in
             var due: WholeCheckpoint?
-            for entry in read {
-                entries.append(log.append(term: entry.term, entry.type, eraser.pass(entry)))
+            let passed = read.map { entry in
+                let payload = eraser.pass(entry)
                 // A checkpoint with erased entities is not written: the node makes its own when it starts.
-                if let checkpoint, checkpoint.point.index == entry.index, !eraser.hasChanged {
-                    due = log.rebased(checkpoint)
-                }
+                if checkpoint?.point.index == entry.index, !eraser.hasChanged { due = checkpoint }
+                return entry.with(payload: payload)
             }
-            batch.hardState(group, term: log.term, vote: nil)
-            batch.append(group, entries)
-            batch.commit(group, log.next.previous)
-            if let due { batch.checkpoint(group, at: due.point, due.state) }
-            try file.write(batch)
-            summary.entries += entries.count
-            progress(Int64(summary.entries))
+            let split = splitter.split(passed, of: shard)
+            for position in copies.indices { try Self.write(split, due, to: &copies[position], file) }
+            count(read, in: copies, progress)
         }
+    }
+
+    /// - Parameter checkpoint: of one of the entries.
+    private static func write(
+        _ split: [ShardSplitter.SplitEntry], _ checkpoint: WholeCheckpoint?, to copy: inout Copy, _ file: JournalFile
+    ) throws {
+        var due: WholeCheckpoint?
+        let entries = split.map { entry in
+            let (term, type, payload) = entry.content(in: copy.shard.number)
+            let new = copy.log.append(term: term, type, payload)
+            if new.index == checkpoint?.point.index { due = checkpoint.map(copy.log.rebased) }
+            return new
+        }
+        let group = copy.shard.group
+        var batch = WriteBatch()
+        batch.hardState(group, term: copy.log.term, vote: nil)
+        batch.append(group, entries)
+        batch.commit(group, copy.log.next.previous)
+        if let due { batch.checkpoint(group, at: due.point, due.state) }
+        try file.write(batch)
+    }
+}
+
+extension ShardRecord {
+    fileprivate var id: ShardID { ShardID(kind: kind, number: number) }
+}
+
+extension Entry {
+    /// Keeps the checksum, which the new log replaces.
+    fileprivate func with(payload: [UInt8]) -> Entry {
+        Entry(term: term, index: index, type: type, payload: payload, checksum: checksum)
     }
 }
 
@@ -272,7 +376,7 @@ package struct Restoration {
 ///
 /// A log is ordered, but its times come from different owners' clocks. So the log ends after the last entry with a time
 /// before the moment: everything before such an entry happened earlier, whatever its own time is.
-struct RestorePoint {
+package struct RestorePoint {
     /// The shard's last entry.
     private let last: LogIndex
     private let until: WallTime
@@ -293,7 +397,7 @@ struct RestorePoint {
 
     /// - Parameters:
     ///   - checkpoint: the beginning of a trimmed shard; earlier entries cannot be omitted.
-    init(of replica: ShardStatus, in source: JournalReader, until: WallTime, checkpoint: LogIndex?) throws {
+    package init(of replica: ShardStatus, in source: JournalReader, until: WallTime, checkpoint: LogIndex?) throws {
         self.init(last: replica.lastIndex, until: until, checkpoint: checkpoint)
         try source.forEachBatch(of: replica, from: replica.firstIndex) { read in
             for entry in read where entry.type == .record {
@@ -329,5 +433,5 @@ struct RestorePoint {
     }
 
     /// The last entry to restore.
-    var through: LogIndex { leftOut == 0 ? last : LogIndex(firstLate.rawValue - 1) }
+    package var through: LogIndex { leftOut == 0 ? last : LogIndex(firstLate.rawValue - 1) }
 }

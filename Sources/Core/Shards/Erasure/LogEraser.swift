@@ -8,9 +8,9 @@ package import HoldfastPrimitives
 /// Whether an entry belongs to an erased entity or to a later one of that id depends on the entries after it. So the log
 /// is read twice: `survey` gets the checkpoint that it begins with and every entry, then `strip` and `pass` get them again.
 package struct LogEraser {
-    /// Erasures that are known from elsewhere, and may have happened after the log was saved.
-    private let listed: [UInt64: ErasedEntity]
-    private let listPepper: UniqueID?
+    /// Erasures that are known from elsewhere, and may have happened after the log was saved. There are several peppers
+    /// if the shard was multiplied since.
+    private var lists: [(pepper: UniqueID, erased: [UInt64: ErasedEntity])] = []
 
     // What the survey has found.
     private var own = TombstoneTable()
@@ -43,16 +43,28 @@ package struct LogEraser {
     /// - Parameter erased: from the shard's `ErasurePage`s.
     /// - Parameter endsEarly: the copy may leave out the newest entries.
     package init(_ erased: [ErasedEntity], pepper: UniqueID?, endsEarly: Bool = false) {
-        listPepper = pepper
-        listed = Dictionary(erased.compactMap { one in UInt64(one.entity, radix: 16).map { ($0, one) } }) {
-            $1.revision > $0.revision ? $1 : $0
-        }
-        work = listed.isEmpty && !endsEarly ? nil : try? WorkTable(StoredWork(), rows: [], pepper: nil)
+        if endsEarly { work = try? WorkTable(StoredWork(), rows: [], pepper: nil) }
+        if let pepper { add(erased, pepper: pepper) }
+    }
+
+    /// Before the survey: adds the erasures of another shard that may have this one's entities.
+    package mutating func add(_ erased: [ErasedEntity], pepper: UniqueID) {
+        guard !erased.isEmpty else { return }
+        let position = lists.firstIndex { $0.pepper == pepper } ?? lists.count
+        if position == lists.count { lists.append((pepper, [:])) }
+        let byHash = erased.compactMap { one in UInt64(one.entity, radix: 16).map { ($0, one) } }
+        lists[position].erased.merge(byHash) { $1.isLater(than: $0) ? $1 : $0 }
+        work = try? WorkTable(StoredWork(), rows: [], pepper: nil)
     }
 
     private func listing(of entity: [UInt8]) -> ErasedEntity? {
-        guard let listPepper, !listed.isEmpty, !entity.isEmpty else { return nil }
-        return listed[Erasure.hash(entity, listPepper)]
+        guard !entity.isEmpty else { return nil }
+        var latest: ErasedEntity?
+        for (pepper, erased) in lists {
+            guard let one = erased[Erasure.hash(entity, pepper)], latest.map(one.isLater) ?? true else { continue }
+            latest = one
+        }
+        return latest
     }
 
     // MARK: The survey
@@ -216,11 +228,12 @@ package struct LogEraser {
             erasure.first = erasure.first.map { min($0, end.next.rawValue) }
             return erasure
         }
-        let pepper = own.pepper ?? later.last?.pepper ?? listPepper ?? .zero
+        let pepper = own.pepper ?? later.last?.pepper ?? lists.first?.pepper ?? .zero
         for (entity, traces) in found.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             guard let listing = listing(of: entity) else { continue }
             var keys = Set(traces.keys.map { Erasure.hash(entity, key: $0, pepper) })
-            if pepper == listPepper { keys.formUnion(listing.keys.compactMap { UInt64($0, radix: 16) }) }
+            let listed = lists.first { $0.pepper == pepper }?.erased[Erasure.hash(entity, pepper)]
+            keys.formUnion((listed?.keys ?? []).compactMap { UInt64($0, radix: 16) })
             erasures.append(
                 Erasure(
                     entity: Erasure.hash(entity, pepper), pepper: pepper, revision: listing.revision,
@@ -244,6 +257,12 @@ package struct LogEraser {
             let details = EntryRecord.Details(age: age, version: version, salt: .random(), actions: json)
             return EntryRecord(at: recordedAt, details: details).encoded()
         }
+    }
+}
+
+extension ErasedEntity {
+    fileprivate func isLater(than other: ErasedEntity) -> Bool {
+        (revision, index ?? .zero) > (other.revision, other.index ?? .zero)
     }
 }
 

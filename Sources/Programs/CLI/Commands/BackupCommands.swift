@@ -153,6 +153,12 @@ struct JournalRestore: ParsableCommand {
         completion: .file())
     var erasures: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "Give a kind a multiple of its number of shards: counter=40. Repeat it for further kinds.",
+            valueName: "kind=count"))
+    var shards: [String] = []
+
     @Flag(help: "Restore even if the backup lacks shards, which then start empty.")
     var partial = false
 
@@ -164,6 +170,7 @@ struct JournalRestore: ParsableCommand {
     func run() throws { try NewFolder(data, for: "restore").fill(restore) }
 
     private func restore(to folder: NewFolder) throws {
+        let shards = try shardCounts()
         let source = try BackupSource(from)
         let reader = source.reader
         defer { reader.close() }
@@ -173,8 +180,9 @@ struct JournalRestore: ParsableCommand {
             throw CommandFailure(
                 .refused, "other-cluster", "\(from) belongs to cluster \(found), not to \(cluster). Nothing was made.")
         }
+        try Restoration.check(shards: shards, in: reader)
         _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
-        var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list))
+        var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list), shards: shards)
         if !partial {
             try restoration.requireAllShards(
                 otherwise: "Restore the backup of a node that had them all, or give --partial to start them empty.")
@@ -188,6 +196,21 @@ struct JournalRestore: ParsableCommand {
         }
         try folder.moveIntoPlace()
         show(restoration.summary)
+    }
+
+    private func shardCounts() throws -> [String: Int] {
+        var counts: [String: Int] = [:]
+        for text in shards {
+            let parts = text.split(separator: "=", omittingEmptySubsequences: false)
+            guard parts.count == 2, !parts[0].isEmpty, let count = Int(parts[1]) else {
+                throw CommandFailure.usage(
+                    "--shards takes a kind and its new number, such as counter=40, not “\(text)”. Nothing was made.")
+            }
+            guard counts.updateValue(count, forKey: String(parts[0])) == nil else {
+                throw CommandFailure.usage("--shards names “\(parts[0])” twice; give one number. Nothing was made.")
+            }
+        }
+        return counts
     }
 
     private static func list(of path: String) throws -> ErasureList {
@@ -226,6 +249,10 @@ struct JournalRestore: ParsableCommand {
             let entries = counted(summary.entries, "entry", "entries")
             StandardOutput.line(
                 "\(data): \(entries) of \(counted(summary.shards, "shard")), as cluster \(summary.cluster)")
+        }
+        for kind in summary.multiplied ?? [] {
+            StandardOutput.line(
+                "\(kind.kind) \(dryRun ? "would have" : "has") \(kind.to) shards instead of \(kind.from)")
         }
         if let count = summary.erased {
             StandardOutput.line(

@@ -75,7 +75,9 @@ struct NodeCommand: AsyncParsableCommand {
         let map = try? await cluster.clusterMap(timeout: .seconds(1))
         await cluster.close()
         let own = Program.current.kinds.map { $0.kind }
-        guard let kind = map?.kinds.first(where: { own.contains($0.name) && $0.shards != shards }) else { return }
+        guard let kind = map?.kinds.first(where: { own.contains($0.name) && !$0.accepts(shards: shards) }) else {
+            return
+        }
         throw CommandFailure.usage(
             "the cluster has \(counted(kind.shards, "shard")) of “\(kind.name)”, fixed when it was registered, "
                 + "not \(shards): leave --shards out, or give \(kind.shards)")
