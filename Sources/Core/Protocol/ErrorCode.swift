@@ -106,7 +106,11 @@ package struct ErrorCode: Sendable {
         ErrorCode("not-here", 503, [69], "The replica that was asked is behind: try again."),
         ErrorCode("not-implemented", 501, [], "HTTP here has no such method or transfer encoding."),
         ErrorCode("not-ready", nil, [1], "`check`: this program must not be rolled out over this data."),
+        ErrorCode(
+            "object-exists", nil, [65], "The archive has this object with other content: another program writes there."),
         ErrorCode("obstructed", nil, [69], "The folder is in use, or the disk is full."),
+        ErrorCode(
+            "other-archive", nil, [65], "The cluster is archived to another place, or this place has lost its archive."),
         ErrorCode("other-cluster", nil, [65, 74], "The file or backup belongs to another cluster."),
         ErrorCode(
             "other-file", 409, [65, 74], "The node's number belongs to another journal: start on an empty folder."),
@@ -151,9 +155,12 @@ package struct ErrorCode: Sendable {
         ErrorCode("stale-journal", 409, [65, 74], "The folder is an old copy, or runs twice: run `node repair`."),
         ErrorCode("states-differ", nil, [1], "Replicas hold different states: run `entity rebuild`."),
         ErrorCode("status-conflict", 409, [65], "The node's status does not allow this."),
+        ErrorCode("store-denied", nil, [65], "The S3 server refused the credentials, or they lack a permission."),
+        ErrorCode("store-unavailable", nil, [69], "The archive's folder or server cannot be reached: try again."),
         ErrorCode("timed-out", 503, [69], "No answer came in time."),
         ErrorCode("too-early", nil, [65], "The journal was trimmed after the moment asked for."),
         ErrorCode("too-large", 413, [64], "The request, or what the entity made of it, is too long."),
+        ErrorCode("too-late", nil, [65], "`--until` is after the last moment that the archive has."),
         ErrorCode("too-long", 414, [], "The request's path is too long."),
         ErrorCode("too-many-nodes", 409, [65], "The cluster has as many nodes as it can have."),
         ErrorCode("too-many-shards", 409, [65], "A node would hold too many shards: add nodes."),
