@@ -24,6 +24,7 @@ let package = Package(
         .library(name: "HoldfastTesting", targets: ["HoldfastTesting"]),
         .library(name: "HoldfastWebhooks", targets: ["HoldfastWebhooks"]),
         .library(name: "HoldfastOperations", targets: ["HoldfastOperations"]),
+        .library(name: "HoldfastArchive", targets: ["HoldfastArchive"]),
         .library(name: "HoldfastS3", targets: ["HoldfastS3"]),
         .library(name: "HoldfastReadModels", targets: ["HoldfastReadModels"]),
         .library(name: "HoldfastPostgreSQL", targets: ["HoldfastPostgreSQL"]),
@@ -191,7 +192,7 @@ let package = Package(
             "API/HoldfastS3",
             [
                 "HoldfastArchive", "HoldfastOperations", "HoldfastProcesses", .asyncHTTPClient, .crypto, .nioCore,
-                .nioHTTP1,
+                .nioHTTP1, .nioPosix, .nioSSL,
             ]),
 
         // Read models in SQLite. Only packages that import it build GRDB.
@@ -260,7 +261,7 @@ let package = Package(
         .executableTarget(name: "FragileNode", dependencies: ["Fragile"], path: "Tests/Support/FragileNode"),
         // An application and its next version, whose accounts are those of the tutorial. The first has the example's.
         .application("BankBefore", in: "Bank/Before", ["HoldfastReadModels", "HoldfastWebhooks"]),
-        .application("Bank", in: "Bank/After", ["HoldfastReadModels", "HoldfastWebhooks"]),
+        .application("Bank", in: "Bank/After", ["HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
         .application("Baskets", in: "Baskets"),
         // The two versions of the tutorial's ticket shop.
         .application("ShopBefore", in: "Shop/Before", ["HoldfastMacros", "HoldfastReadModels"]),
