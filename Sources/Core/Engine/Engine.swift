@@ -40,6 +40,7 @@ public final class Engine {
     var router = Router()
     var membership = Membership()
     var coordinator = Coordinator()
+    var archiveWatch = ArchiveWatch()
     var copyBudget = CopyBudget()
     var reporter: Reporter
     var addressBook: AddressBook

@@ -90,6 +90,8 @@ public struct EngineSettings: Sendable {
     public var retainedEntries: Int?
     /// How many more entries a shard keeps for consumers that have not acknowledged them; 0 waits for no consumer.
     public var unreadEntriesMax = 1_000_000
+    /// This node archives, so it trims nothing even before the cluster's archive has begun.
+    package var expectsArchive = false
     /// A checkpoint is sent in pieces of this size.
     public var checkpointPieceBytes = 256 << 10
     /// Bytes of a checkpoint that may be sent and not yet acknowledged.

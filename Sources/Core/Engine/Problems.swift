@@ -64,7 +64,7 @@ extension Engine {
     package func findProblems(adding others: [Problem]) {
         let hadProblems = !problemList.own.isEmpty
         let status = clusterStatus(isForDiagnosis: true) ?? localStatus
-        var found = status.diagnosis + diskProblems + formProblems + shardProblems + others
+        var found = status.diagnosis + diskProblems + formProblems + shardProblems + findArchiveProblems() + others
         if let recovery = recoveryProblem {
             // Their usual advice, to start the missing nodes, is wrong now.
             for index in found.indices where [.noMajority, .noOwner, .nodeUnreachable].contains(found[index].type) {

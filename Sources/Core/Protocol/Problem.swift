@@ -62,6 +62,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case openFiles = "open-files"
     case nodeUnreachable = "node-unreachable"
     case replicaBehind = "replica-behind"
+    case archiveBehind = "archive-behind"
     case diskLow = "disk-low"
     case keysHigh = "keys-high"
     case walHeld = "wal-held"
@@ -167,6 +168,12 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "a replica is more than 10,000 entries behind",
                 "Wait if the lag in `holdfast cluster shards` shrinks. Otherwise check the node's disk and network."
+            )
+        case .archiveBehind:
+            (
+                "the archive is more than 15 seconds behind, and nodes keep all entries that it lacks",
+                "Repair the store or its credentials, or start an archiver; `holdfast cluster status` shows the "
+                    + "error. The archive then catches up by itself. To give it up, run `holdfast archive stop`."
             )
         case .diskLow:
             ("a disk has less than 1 GiB free", "Free or add space on that disk, or keep less history (`--retain`).")

@@ -41,6 +41,8 @@ public final class Node: ClusterAccess, Service {
     public let security: TransportSecurity?
     private let certificates: CertificateWatch?
     private let consumerWatch = Mutex<Task<Void, Never>?>(nil)
+    private let archiveWatch = Mutex<Task<Void, Never>?>(nil)
+    private let archiving = Mutex<Task<Void, Never>?>(nil)
     let monitor = Monitor()
     private let monitoring = Mutex<Task<Void, Never>?>(nil)
     private let ready: Latch
@@ -64,6 +66,18 @@ public final class Node: ClusterAccess, Service {
         monitoring.withLock { $0 = Task { await monitor.run(self) } }
         if configuration.engine.retainedEntries != nil {
             consumerWatch.withLock { $0 = Task { await watchConsumers() } }
+            archiveWatch.withLock { $0 = Task { await watchArchive() } }
+        }
+        if let archiver = configuration.archiver { archiving.withLock { $0 = Task { await archiver(self) } } }
+    }
+
+    /// Reports to an engine that trims its logs how far the archive goes. It trims nothing beyond that.
+    private func watchArchive() async {
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            guard let groups = try? await onLoop({ $0.engine.groupsAwaitingArchive }), !groups.isEmpty,
+                let answer = try? await ask(.archivePositions(groups: groups), .seconds(2))
+            else { continue }
+            loop.execute { [core] in core.value.engine.noteArchived(answer) }
         }
     }
 
@@ -85,6 +99,8 @@ public final class Node: ClusterAccess, Service {
     ///   file is unchanged.
     public static func start(_ configuration: NodeConfiguration, kinds: [any Entity.Type] = []) async throws -> Node {
         for flaw in kinds.compactMap({ $0.flawOfKind }) { throw NodeError(.configuration, flaw) }
+        var configuration = configuration
+        configuration.engine.expectsArchive = configuration.archiver != nil
         let starter = try await NodeStarter(configuration)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do { return try await starter.start(kinds, on: group) } catch {
@@ -130,6 +146,7 @@ public final class Node: ClusterAccess, Service {
 
     private func beginHandOver() {
         handOverBegan.withLock { $0 = $0 ?? .now }
+        archiving.withLock { $0 }?.cancel()
         loop.execute { [core] in core.value.turn { $0.handOver() } }
     }
 
@@ -165,15 +182,15 @@ public final class Node: ClusterAccess, Service {
         let core = core
         certificates?.stop()
         consumerWatch.withLock { $0 }?.cancel()
-        let monitoring = monitoring.withLock { $0 }
-        monitoring?.cancel()
+        let tasks = [monitoring.withLock { $0 }, archiveWatch.withLock { $0 }, archiving.withLock { $0 }]
+        for task in tasks { task?.cancel() }
         try? await loop.flatSubmit {
             core.value.stop()
             core.value.node = nil
             return core.value.transport.close()
         }.get()
-        // It uses the loop, which ends below.
-        await monitoring?.value
+        // They use the loop, which ends below.
+        for task in tasks { await task?.value }
         let error = await BlockingThread.value("holdfast-close") { [journal] in journal.close() }
         // A requested stop fails if acknowledged data did not reach the disk.
         if let error { ended.open(.failure(NodeError(error))) }

@@ -45,6 +45,8 @@ public struct NodeConfiguration: Sendable {
     public var logger = Logger(label: "holdfast.node")
     /// Gets a span for each request made through the node; nil for none.
     public var tracer = bootstrappedTracer()
+    /// Archives the cluster until it is cancelled. The archive's module sets it, as it builds on this one.
+    package var archiver: (@Sendable (Node) async -> Void)?
 
     /// A node with this folder and default settings.
     public init(dataDirectory: String) {

@@ -34,8 +34,8 @@ struct DirectoryMachine {
     }
 
     /// The events are in the log.
-    mutating func proposed(_ events: [DirectoryEvent], for request: String?, at index: LogIndex) {
-        for event in events { newest.apply(event) }
+    mutating func proposed(_ events: DirectoryEvents, for request: String?, at index: LogIndex) {
+        newest.apply(all: events)
         if let request { newest.remember(request: request) }
         proposed = index
     }
@@ -48,13 +48,13 @@ struct DirectoryMachine {
         applied = entry.index
         guard entry.type == .record else { return }
         let record = try EntryRecord(encoded: entry.payload)
-        let events: [DirectoryEvent]
+        let events: DirectoryEvents
         do {
-            events = try JSON.decode([DirectoryEvent].self, from: record.events)
+            events = try JSON.decode(DirectoryEvents.self, from: record.events)
         } catch {
             throw MalformedBytes("its events are not the directory's: \(error)")
         }
-        for event in events { committed.apply(event) }
+        committed.apply(all: events)
         if case .key(let key)? = record.request { committed.remember(request: String(decoding: key, as: UTF8.self)) }
         dirtyEntries += 1
         if proposed <= applied { newest = committed }
@@ -69,7 +69,7 @@ struct DirectoryMachine {
 
     func encoded() -> [UInt8] { Self.encode(committed) }
 
-    static func record(of events: [DirectoryEvent], for request: String? = nil, at time: WallTime) -> EntryRecord {
+    static func record(of events: some Encodable, for request: String? = nil, at time: WallTime) -> EntryRecord {
         EntryRecord(
             entity: [], firstRevision: 0, events: encode(events), request: request.map { .key(Array($0.utf8)) },
             fingerprint: 0, reply: [],
@@ -120,6 +120,7 @@ extension Engine {
         if let request = try? JSON.decode(OperatorLogRequest.self, from: body) {
             return answer(request, pending, replica)
         }
+        if let request = try? JSON.decode(ArchiveRequest.self, from: body) { return answer(request, pending, replica) }
         do {
             let change = try JSON.decode(DirectoryChange.self, from: body)
             decide(change.command, request: change.request, pending, replica)
@@ -177,20 +178,29 @@ extension Engine {
             return respondOnceConfirmed(
                 .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
         }
+        guard let (index, term) = propose(.general(events), for: request, pending, replica) else { return }
+        replica.callers.wait(forEntry: index, term, pending)
+    }
+
+    /// - Returns: the entry; nil if the request was rejected.
+    func propose(_ events: DirectoryEvents, for request: String? = nil, _ pending: OpenRequest, _ replica: Replica)
+        -> (LogIndex, Term)?
+    {
         let record = DirectoryMachine.record(of: events, for: request, at: wall)
         switch replica.raft.propose(.record, record.encoded(), into: &replica.outputs) {
         case .appended(let index, let term):
             replica.directory!.proposed(events, for: request, at: index)
-            replica.callers.wait(forEntry: index, term, pending)
             touch(replica)
+            return (index, term)
         case .overloaded: reject(pending, .overloaded)
         case .notLeader, .transferring: reject(pending, .moving)
         }
+        return nil
     }
 
     /// The refusal rests on a state that may not be committed yet. It waits for the commit, as a node may end because
     /// of it.
-    private func refuse(_ refusal: DirectoryRefusal, _ pending: OpenRequest, _ replica: Replica) {
+    func refuse(_ refusal: DirectoryRefusal, _ pending: OpenRequest, _ replica: Replica) {
         let failure = RequestFailure(.invalid, Failure.Code(refusal.code), refusal.message)
         respondOnceConfirmed(.failed(failure), after: replica.directory!.newestIndex, for: pending, in: replica)
     }

@@ -1,5 +1,6 @@
+internal import HoldfastDirectory
 public import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 internal import HoldfastRaft
 
 /// Decides which entries of a replica are trimmed, on nodes that keep a limited history.
@@ -14,6 +15,8 @@ struct Retention {
         var checkpoint: LogIndex
         var votersCheckpoints: [LogIndex]
         var consumed: Consumed
+        /// The last entry that is known to be archived; nil if the cluster has no archive.
+        var archived: LogIndex?
     }
 
     /// How far the consumers of a shard have read.
@@ -29,13 +32,17 @@ struct Retention {
     private(set) var trimming: LogIndex = .zero
     /// A consumer is so far behind that entries are trimmed before it has read them.
     private(set) var isLeavingConsumers = false
+    /// The last committed entry of this log that was reported to be in an archive.
+    fileprivate var archived: (archive: UniqueID, through: LogIndex)?
 
     /// - Returns: the first entry to keep; nil if there is nothing new to trim.
     mutating func trim(_ log: Log, _ settings: EngineSettings) -> LogIndex? {
         guard let retained = settings.retainedEntries, log.applied.rawValue >= retained, !log.votersCheckpoints.isEmpty
         else { return nil }
         let expired = LogIndex(log.applied.rawValue - UInt64(max(retained, 0)))
-        let unwanted = lastUnwanted(upTo: expired, log.consumed, unreadMax: settings.unreadEntriesMax)
+        let unwanted = min(
+            lastUnwanted(upTo: expired, log.consumed, unreadMax: settings.unreadEntriesMax), log.archived ?? expired)
+        if case .through(let read) = log.consumed, read >= unwanted { isLeavingConsumers = false }
         let onMajority = log.votersCheckpoints.sorted(by: >)[log.votersCheckpoints.count / 2]
         let kept = min(onMajority, log.checkpoint, unwanted).next
         guard kept > log.first, kept > trimming else { return nil }
@@ -94,7 +101,7 @@ extension Engine {
             votersCheckpoints: replica.raft.configuration.voters.map {
                 replica.checkpoints.written(on: $0, seenFrom: node)
             },
-            consumed: consumers.consumed(of: replica))
+            consumed: consumers.consumed(of: replica), archived: lastArchived(of: replica))
         let wasLeavingConsumers = replica.retention.isLeavingConsumers
         if let kept = replica.retention.trim(log, settings) {
             disk.batch.trim(replica.group, before: kept)
@@ -104,6 +111,32 @@ extension Engine {
             notice(
                 "events are trimmed that a consumer has not acknowledged: it is further behind than is kept for it",
                 group: replica.group)
+        }
+    }
+
+    /// Nil if the replica need not wait for an archive.
+    func lastArchived(of replica: Replica) -> LogIndex? {
+        // Entries that the directory has yet to apply, as after a start, may begin an archive.
+        guard let own = directoryReplica, own.applied >= own.raft.commit else { return .zero }
+        guard let archive = directory?.archiving.archive else { return settings.expectsArchive ? .zero : nil }
+        return replica.retention.archived.flatMap { $0.archive == archive ? $0.through : nil } ?? .zero
+    }
+
+    /// The groups whose positions in the archive this node needs; none if the cluster has no archive.
+    package var groupsAwaitingArchive: [GroupID] {
+        guard directory?.archiving.archive != nil else { return [] }
+        return replicas.filter { lastArchived(of: $0) ?? $0.applied < $0.applied }.map(\.group)
+    }
+
+    /// Reports how far the archive goes.
+    package func noteArchived(_ answer: ArchiveAnswer) {
+        guard let archive = answer.record.archive else { return }
+        for position in answer.positions {
+            // A recovery may have replaced entries that were archived in an earlier epoch.
+            guard let replica = replica(position.group), let last = replica.raft.term(at: replica.raft.lastIndex),
+                last.epoch <= position.term.epoch
+            else { continue }
+            replica.retention.archived = (archive, min(position.index, replica.raft.commit))
         }
     }
 

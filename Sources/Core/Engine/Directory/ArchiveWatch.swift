@@ -1,0 +1,109 @@
+internal import HoldfastDirectory
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import HoldfastRaft
+
+/// What the coordinator knows of the archiver. In memory only: a new coordinator gives the archiver a whole lease to
+/// report, and nodes trim nothing new until it has.
+struct ArchiveWatch {
+    /// The directory's term in which this node began to watch.
+    fileprivate var term: Term?
+    /// Nil if the lease was released.
+    fileprivate var renewed: Instant?
+    /// When the archive was last up to date, or when the watch began.
+    fileprivate var current = Instant.zero
+    /// Since when the archiver that has the lease has reported errors.
+    fileprivate var failing: Instant?
+    /// The last error of any archiver since the archive was up to date.
+    fileprivate var error: String?
+    fileprivate var positions: [GroupID: ArchivePosition] = [:]
+
+    /// An archiver that fails for this long must yield to another, which may be able to reach the store.
+    private static let failingMax = Span.seconds(5)
+
+    fileprivate func isRunning(now: Instant) -> Bool {
+        renewed.map { now - $0 < ArchiveRequest.leaseLength } ?? false
+    }
+
+    fileprivate func isLeaseFree(now: Instant) -> Bool {
+        !isRunning(now: now) || failing.map { now - $0 >= Self.failingMax } ?? false
+    }
+
+    fileprivate mutating func heard(_ progress: ArchiveProgress, from archiver: String, now: Instant) {
+        for position in progress.positions ?? [] { positions[position.group] = position }
+        if let reason = progress.error {
+            (failing, error) = (failing ?? now, "\(archiver): \(reason)")
+        } else if progress.positions != nil {
+            (current, failing, error) = (now, nil, nil)
+        }
+    }
+}
+
+/// Gives the archive's lease to one archiver at a time, and passes its positions on to the nodes.
+extension Engine {
+    func answer(_ request: ArchiveRequest, _ pending: OpenRequest, _ replica: Replica) {
+        let directory = replica.directory!
+        guard directory.newest.formatFloor >= FormatVersion.fourth else {
+            return refuse(.archiveNeedsFormat, pending, replica)
+        }
+        watchArchive(replica)
+        let old = directory.newest.archiving
+        if case .archivePositions(let groups) = request {
+            // Needs no confirmation: what was archived once stays so.
+            let positions = groups.compactMap { archiveWatch.positions[$0] }
+            return respond(to: pending.origin, .json(ArchiveAnswer(record: old, positions: positions)))
+        }
+        let new = decide(request, old)
+        let response = Response.json(ArchiveAnswer(record: new))
+        guard new != old else {
+            return respondOnceConfirmed(response, after: directory.newestIndex, for: pending, in: replica)
+        }
+        guard let (index, _) = propose(.archiveChanged(new), pending, replica) else { return }
+        if new.archive != old.archive { (archiveWatch.positions, archiveWatch.error) = ([:], nil) }
+        if old.archive == nil, archiveWatch.error == nil { archiveWatch.current = now }
+        if new.lease != old.lease { (archiveWatch.renewed, archiveWatch.failing) = (now, nil) }
+        respondOnceCommitted(response, at: index, for: pending, in: replica)
+    }
+
+    private func decide(_ request: ArchiveRequest, _ old: ArchiveRecord) -> ArchiveRecord {
+        var new = old
+        switch request {
+        case .claimArchive(let archiver, let progress) where archiver.id == old.archiver?.id:
+            archiveWatch.renewed = now
+            if let progress, progress.lease == old.lease { archiveWatch.heard(progress, from: archiver.name, now: now) }
+        case .claimArchive(let archiver, let progress):
+            // One that reports progress must first learn that it has lost its lease.
+            guard progress == nil, old.archiver == nil || archiveWatch.isLeaseFree(now: now) else { break }
+            (new.archiver, new.lease) = (archiver, old.lease &+ 1)
+        case .releaseArchive(let lease):
+            if lease == old.lease { archiveWatch.renewed = nil }
+        case .beginArchive(let archive, let lease):
+            if lease == old.lease, old.archiver != nil, old.archive == nil { new.archive = archive }
+        case .stopArchive(let archive):
+            if archive == old.archive, !archiveWatch.isRunning(now: now) { (new.archive, new.archiver) = (nil, nil) }
+        case .archivePositions: break
+        }
+        return new
+    }
+
+    private func watchArchive(_ replica: Replica) {
+        guard archiveWatch.term != replica.servingTerm else { return }
+        archiveWatch = ArchiveWatch(term: replica.servingTerm, renewed: now, current: now)
+    }
+
+    func findArchiveProblems() -> [Problem] {
+        if settings.expectsArchive, directory?.isFounded == true, formatFloor < FormatVersion.fourth {
+            return [Problem(.archiveBehind, nodes: [], DirectoryRefusal.archiveNeedsFormat.message)]
+        }
+        guard let replica = directoryReplica, replica.servingTerm != nil, let record = directory?.archiving,
+            let archiver = record.archiver
+        else { return [] }
+        watchArchive(replica)
+        let (isRunning, delay) = (archiveWatch.isRunning(now: now), now - archiveWatch.current)
+        // An archiver that ended before it began an archive has left nothing to wait for.
+        guard record.archive != nil || isRunning, delay > ArchiveRequest.delayMax else { return [] }
+        let reason = isRunning ? archiveWatch.error ?? "\(archiver.name) is still copying" : "no archiver runs"
+        let message = "the archive \(archiver.location) is at least \(delay.milliseconds / 1_000) s behind: \(reason)"
+        return [Problem(.archiveBehind, nodes: [], message)]
+    }
+}
