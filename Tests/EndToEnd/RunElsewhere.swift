@@ -16,6 +16,8 @@ struct RunElsewhere {
         // Takes half a minute.
         "holdfast crash-test": Self(
             file: "Tests/EndToEnd/CrashTestRunTests.swift", words: #""crash-test", "--seconds""#),
+        // Builds a release.
+        "tools/release": Self(file: ".github/workflows/release.yml", words: "tools/release"),
         // Needs the machine for itself, and is run to measure new figures.
         "tools/measure peers": Self(file: "tools/measure", words: "speed.peers"),
     ]

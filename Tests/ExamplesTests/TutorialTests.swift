@@ -9,9 +9,6 @@ import Testing
     /// What tests must do otherwise than a reader: they share programs, and use free ports and temporary folders.
     private static let replacements = [
         #"program: builtProgram("Bank")"#: #"program: builtProgram("holdfast-examples")"#,
-        #""Bank", kinds: [BankAccount.self])"#:
-            #""Bank", kinds: [BankAccount.self, Order.self] + counters, effects: effects, readModels: readModels)"#,
-        "async {\n        await HoldfastProgram(name: \"Bank\"": "async … await HoldfastProgram(name: \"Bank\"",
         #"NodeConfiguration(dataDirectory: "data")"#: "configuration",
     ]
 
