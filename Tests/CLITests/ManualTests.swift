@@ -25,18 +25,19 @@ import Testing
         #expect(lines.contains(".It Fl \\-request-id Ar id"))
     }
 
-    @Test func `mandoc finds nothing to complain of`() throws {
-        guard
-            let result = try runTool("mandoc", ["-Tlint", "-Wwarning"], on: try page().joined(separator: "\n") + "\n")
-        else { return }
+    @Test(.needs("mandoc")) func `the manual page passes mandoc's lint`() throws {
+        let result = try runTool("mandoc", ["-Tlint", "-Wwarning"], on: try page().joined(separator: "\n") + "\n")
         #expect(result.code == 0, "\(result.output)")
     }
 
-    @Test(arguments: ["bash", "zsh", "fish"])
-    func `completions are scripts that their shells can read`(shell: String) throws {
+    @Test(.needs("bash")) func `the completion script for bash parses`() throws { try checkCompletions(for: "bash") }
+    @Test(.needs("zsh")) func `the completion script for zsh parses`() throws { try checkCompletions(for: "zsh") }
+    @Test(.needs("fish")) func `the completion script for fish parses`() throws { try checkCompletions(for: "fish") }
+
+    private func checkCompletions(for shell: String) throws {
         let script = HoldfastCommand.completionScript(for: try #require(CompletionShell(rawValue: shell)))
         #expect(script.contains("request-id"))
-        guard let result = try runTool(shell, ["-n"], on: script) else { return }
+        let result = try runTool(shell, ["-n"], on: script)
         #expect(result.code == 0, "\(result.output)")
     }
 }

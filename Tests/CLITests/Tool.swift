@@ -1,11 +1,26 @@
 import Foundation
+import Testing
 
-/// Runs an installed tool on a temporary file with `text`. Nil if the tool is missing; CI has all of them.
+/// The path of an installed program. The checks of `tools/test` install mypy in `.build/python`.
+func installed(_ name: String) -> String? {
+    let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../.."
+    return ["/usr/bin/", "/bin/", "/usr/local/bin/", "/opt/homebrew/bin/", root + "/.build/python/bin/"]
+        .map { $0 + name }.first(where: FileManager.default.isExecutableFile)
+}
+
+extension Trait where Self == ConditionTrait {
+    /// Skips a test unless these programs are installed, and names the missing ones.
+    static func needs(_ programs: String...) -> Self {
+        let missing = programs.filter { installed($0) == nil }
+        return .enabled(if: missing.isEmpty, "needs \(missing.joined(separator: ", "))")
+    }
+}
+
+/// Runs an installed program on a file with this text. The test must name the program in `.needs`.
 func runTool(_ tool: String, _ arguments: [String], on text: String, ending: String = ".txt") throws -> (
     code: Int32, output: String
-)? {
-    let paths = ["/usr/bin/", "/usr/local/bin/", "/opt/homebrew/bin/"].map { $0 + tool }
-    guard let path = paths.first(where: { access($0, X_OK) == 0 }) else { return nil }
+) {
+    let path = try #require(installed(tool))
     let file = NSTemporaryDirectory() + "/holdfast-\(UUID().uuidString)" + ending
     try text.write(toFile: file, atomically: true, encoding: .utf8)
     defer { try? FileManager.default.removeItem(atPath: file) }

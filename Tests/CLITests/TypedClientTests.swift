@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func `names that Python cannot have are changed, and stay what they are for the node`() throws {
+    @Test(.needs("python3")) func `names that Python forbids change in the client, but not in its requests`() throws {
         let source = client.source(in: .python)
         let lines = [
             "class None_(Entity[NoneState]):", "def import_(self, body: NoneImport,", #"self._send("import", body"#,
@@ -80,11 +80,17 @@ import Testing
         for line in lines { #expect(source.contains(line), "\(line)") }
         let use =
             "\nclient = Client('http://localhost')\nprint(client.none('a').import_.__name__, NoneImport.__required_keys__ == {'from', 'a \"kind\"'})\n"
-        guard let result = try runTool("python3", ["-B"], on: source + use, ending: ".py") else { return }
+        let result = try runTool("python3", ["-B"], on: source + use, ending: ".py")
         #expect(result.code == 0 && result.output == "import_ True\n", "\(result.output)")
     }
 
-    @Test func `a list in Python sends its filters, and refuses other arguments`() throws {
+    @Test(.needs("mypy")) func `a Python client with difficult names passes strict type checks`() throws {
+        let options = ["--strict", "--python-version", "3.11", "--cache-dir", "/dev/null"]
+        let result = try runTool("mypy", options, on: client.source(in: .python), ending: ".py")
+        #expect(result.code == 0, "\(result.output)")
+    }
+
+    @Test(.needs("python3")) func `a list in Python sends its filters, and refuses other arguments`() throws {
         let use = """
 
             client = Client('http://localhost')
@@ -96,13 +102,12 @@ import Testing
                 print(error)
 
             """
-        guard let result = try runTool("python3", ["-B"], on: client.source(in: .python) + use, ending: ".py") else {
-            return
-        }
+        let result = try runTool("python3", ["-B"], on: client.source(in: .python) + use, ending: ".py")
         #expect(result.output == "/v1/entities/none?where=a%3C1&limit=1024\nentities() has no filter named select\n")
     }
 
-    @Test func `names that TypeScript cannot have are changed, and stay what they are for the node`() throws {
+    @Test(.needs("tsc")) func `names that TypeScript forbids are changed, and the client passes strict checks`() throws
+    {
         let source = client.source(in: .typescript)
         let lines = [
             "  import(body: NoneImport,", "  constructor_(body", "  then_(body", "  state_(body",
@@ -110,10 +115,8 @@ import Testing
             "class Request_ extends",
         ]
         for line in lines { #expect(source.contains(line), "\(line)") }
-        guard
-            let result = try runTool(
-                "tsc", ["--strict", "--target", "es2022", "--noEmit", "--skipLibCheck"], on: source, ending: ".ts")
-        else { return }
+        let result = try runTool(
+            "tsc", ["--strict", "--target", "es2022", "--noEmit", "--skipLibCheck"], on: source, ending: ".ts")
         #expect(result.code == 0, "\(result.output)")
     }
 

@@ -6,9 +6,7 @@ import Testing
 /// A headless Chromium with one page, controlled over a pipe (Chrome DevTools Protocol: JSON messages, each followed by
 /// a zero byte).
 struct Browser {
-    static let executable = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"].first {
-        FileManager.default.isExecutableFile(atPath: $0)
-    }
+    static let executable = ["chromium", "chromium-browser", "google-chrome"].compactMap(installed).first
 
     private let process: ChildProcess
     private let input: FileHandle

@@ -3,24 +3,10 @@ import HoldfastProcesses
 import HoldfastTesting
 import Testing
 
-private func tool(_ name: String, in folders: [String] = ["/usr/bin/", "/usr/local/bin/", "/opt/homebrew/bin/"])
-    -> String?
-{
-    folders.map { $0 + name }.first { FileManager.default.isExecutableFile(atPath: $0) }
-}
-
 /// Nodes of `holdfast-examples`, and programs that import the client that it prints.
 struct ClientBench {
-    /// A language's tools. Tests are skipped if they are missing; `tools/test` installs them.
-    enum Runtime: String, CaseIterable {
-        case python, typescript
-
-        static let installed =
-            tool("python3") == nil ? [] : allCases.filter { $0 == .python || tool("tsc") != nil && tool("node") != nil }
-    }
-
-    /// Where `tools/checks/python` installs it.
-    static let mypy = tool("mypy", in: [ReadmeScript.root + "/.build/python/bin/"])
+    /// A client's language. Tests name the tools of both with `.needsClientTools`.
+    enum Runtime: String, CaseIterable { case python, typescript }
 
     var stage: Stage
     var runtime: Runtime
@@ -62,17 +48,18 @@ struct ClientBench {
     /// Starts a program that imports the client.
     func start(_ program: String, _ argument: String) async throws -> ChildProcess {
         try write(program, to: runtime == .python ? "main.py" : "main.ts")
-        var words = [tool("python3")!, "\(stage.folder)/main.py"]
+        var words = [installed("python3")!, "\(stage.folder)/main.py"]
         if runtime == .typescript {
             let compiled = try await stage.run(
                 [
                     "--strict", "--skipLibCheck", "--target", "es2022", "--module", "es2022", "--outDir", stage.folder,
                     "\(stage.folder)/main.ts",
-                ], executable: tool("tsc")!)
+                ], executable: installed("tsc")!)
             try #require(compiled.exit == .code(0), "\(compiled)")
             // Debian 12 has Node.js 18, which needs an option for the global `crypto`.
-            let isOld = try await stage.run(["--version"], executable: tool("node")!).line.hasPrefix("v18.")
-            words = [tool("node")!] + (isOld ? ["--experimental-global-webcrypto"] : []) + ["\(stage.folder)/main.js"]
+            let isOld = try await stage.run(["--version"], executable: installed("node")!).line.hasPrefix("v18.")
+            words =
+                [installed("node")!] + (isOld ? ["--experimental-global-webcrypto"] : []) + ["\(stage.folder)/main.js"]
         }
         return try ChildProcess.start(
             ChildProcess.Launch(
@@ -94,9 +81,9 @@ struct ClientBench {
 
     /// Checks the Python program that ran last, and the client. Programs in TypeScript are checked when they start.
     func checkTypes() async throws {
-        guard runtime == .python, let mypy = Self.mypy else { return }
+        guard runtime == .python else { return }
         let words = ["--strict", "--python-version", "3.11", "--cache-dir", "/dev/null", "\(stage.folder)/main.py"]
-        let checked = try await stage.run(words, executable: mypy)
+        let checked = try await stage.run(words, executable: installed("mypy")!)
         #expect(checked.exit == .code(0), "\(checked)")
     }
 
@@ -105,7 +92,7 @@ struct ClientBench {
         try write(program, to: "proxy.py")
         let proxy = try ChildProcess.start(
             ChildProcess.Launch(
-                executable: tool("python3")!, arguments: ["\(stage.folder)/proxy.py", url],
+                executable: installed("python3")!, arguments: ["\(stage.folder)/proxy.py", url],
                 errorFile: "\(stage.folder)/proxy.err"))
         #expect(await waitUntil(within: .seconds(20)) { proxy.output.contains("\n") })
         return proxy

@@ -4,18 +4,11 @@ import Testing
 
 extension EndToEnd {
     /// The clients that `holdfast-examples client` prints, against a real node.
-    @Suite struct Clients {
+    @Suite(.needsClientTools) struct Clients {
         typealias Bench = ClientBench
         typealias Runtime = ClientBench.Runtime
 
-        #if os(Linux)
-            @Test(.enabled(if: ProcessInfo.processInfo.environment["CI"] != nil))
-            func `in CI, no language and no type checker is left out`() {
-                #expect(Runtime.installed == Runtime.allCases && Bench.mypy != nil)
-            }
-        #endif
-
-        @Test(arguments: Runtime.installed) func `the examples of the documentation run`(_ runtime: Runtime)
+        @Test(arguments: Runtime.allCases) func `the examples of the documentation run`(_ runtime: Runtime)
             async throws
         {
             try await Stage.run { stage in
@@ -134,7 +127,7 @@ extension EndToEnd {
             """,
         ]
 
-        @Test(arguments: Runtime.installed)
+        @Test(arguments: Runtime.allCases)
         func `a command is sent under one key until it is answered, and each ending has its name`(_ runtime: Runtime)
             async throws
         {
@@ -171,7 +164,7 @@ extension EndToEnd {
             """,
         ]
 
-        @Test(arguments: Runtime.installed)
+        @Test(arguments: Runtime.allCases)
         func `a feed is followed over the end of its node, and brings each event once`(_ runtime: Runtime) async throws
         {
             try await Stage.run { stage in

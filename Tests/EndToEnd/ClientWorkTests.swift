@@ -110,7 +110,7 @@ extension EndToEnd.Clients {
         """,
     ]
 
-    @Test(arguments: Runtime.installed) func `every call has its result and its type`(_ runtime: Runtime) async throws {
+    @Test(arguments: Runtime.allCases) func `every call has its result and its type`(_ runtime: Runtime) async throws {
         try await Stage.run { stage in
             let bench = try await Bench(stage, runtime)
             try await bench.operate("effects", "pause", "receipt")
@@ -226,7 +226,7 @@ extension EndToEnd.Clients {
         """,
     ]
 
-    @Test(arguments: Runtime.installed)
+    @Test(arguments: Runtime.allCases)
     func `calls are spread over kept connections, and a batch repeats only what is unsettled`(_ runtime: Runtime)
         async throws
     {
@@ -301,7 +301,7 @@ extension EndToEnd.Clients {
         """,
     ]
 
-    @Test(arguments: Runtime.installed)
+    @Test(arguments: Runtime.allCases)
     func `no call fails or counts twice while each node in turn is killed`(_ runtime: Runtime) async throws {
         try await Stage.run { stage in
             let bench = try await Bench(stage, runtime, nodes: 3)

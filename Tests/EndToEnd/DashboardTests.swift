@@ -3,8 +3,7 @@ import HoldfastProcesses
 import Testing
 
 extension EndToEnd {
-    @Suite(.enabled(if: Browser.executable != nil, "Chromium is not installed (apt-get install chromium)"))
-    struct Dashboard {
+    @Suite(.needsBrowser) struct Dashboard {
         /// Runs a node with three counters, and a browser that lists them.
         private func run(_ body: (inout Browser, _ address: String) async throws -> Void) async throws {
             try await Stage.run { stage in

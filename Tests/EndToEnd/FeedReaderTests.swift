@@ -2,13 +2,11 @@ import Foundation
 import HoldfastProcesses
 import Testing
 
-private let python = ["/usr/bin/python3", "/usr/local/bin/python3"].first {
-    FileManager.default.isExecutableFile(atPath: $0)
-}
+private let python = installed("python3")
 
 extension EndToEnd {
     /// `docs/feed-to-postgresql.py` with SQLite instead of PostgreSQL.
-    @Suite(.enabled(if: python != nil, "python3 is not installed")) struct FeedReader {
+    @Suite(.needs("python3")) struct FeedReader {
         private static let script =
             URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../docs/feed-to-postgresql.py"
 

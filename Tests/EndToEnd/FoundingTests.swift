@@ -68,7 +68,8 @@ extension EndToEnd {
 
         /// A name with three addresses, with a node at each. Whatever their order, two of the three nodes are not at
         /// the first one.
-        @Test func `every address of a name is tried, by a node that joins and by a client`() async throws {
+        @Test(.needsMounts) func `every address of a name is tried, by a node that joins and by a client`() async throws
+        {
             try await Stage.run { stage in
                 let hosts = stage.folder + "/hosts"
                 try Data("127.0.0.1 localhost\n127.0.0.1 seeds.test\n127.0.0.2 seeds.test\n127.0.0.3 seeds.test\n".utf8)
@@ -78,10 +79,6 @@ extension EndToEnd {
                     "/usr/bin/unshare", "--mount", "/bin/sh", "-c", #"mount --bind \#(hosts) /etc/hosts && exec "$@""#,
                     "sh",
                 ]
-                guard try await canRun(runner + ["grep", "-q", "seeds.test", "/etc/hosts"], stage) else {
-                    return print(
-                        "This user may not have a hosts file of its own: names with several addresses were not tried.")
-                }
                 for number in 1...3 {
                     var launch = try stage.launch("node\(number)")
                     launch.host = "127.0.0.\(number)"
@@ -96,18 +93,6 @@ extension EndToEnd {
                     for node in [joined, node] { await node.stop() }
                 }
             }
-        }
-
-        private func canRun(_ words: [String], _ stage: Stage) async throws -> Bool {
-            #if os(Linux)
-                let process = try? ChildProcess.start(
-                    ChildProcess.Launch(
-                        executable: words[0], arguments: Array(words.dropFirst()),
-                        errorFile: stage.folder + "/unshare.err"))
-                return await process?.waitForExit(timeout: .seconds(10)) == .code(0)
-            #else
-                return false
-            #endif
         }
     }
 }

@@ -4,14 +4,12 @@ import HoldfastProcesses
 import Testing
 
 /// `curl`, as the README has it.
-private let curlPath = ["/usr/bin/curl", "/bin/curl", "/usr/local/bin/curl"].first {
-    FileManager.default.isExecutableFile(atPath: $0)
-}
+private let curlPath = installed("curl")
 
 private let browser = Browser.executable
 
 extension EndToEnd {
-    @Suite(.enabled(if: curlPath != nil, "curl is not installed")) struct HTTP {
+    @Suite(.needs("curl")) struct HTTP {
         private func curl(_ arguments: String..., stage: Stage) async throws -> String {
             let process = try ChildProcess.start(
                 ChildProcess.Launch(
@@ -61,8 +59,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: browser != nil, "Chromium is not installed (apt-get install chromium)"))
-        func `the dashboard shows the cluster in a browser`() async throws {
+        @Test(.needsBrowser) func `the dashboard shows the cluster in a browser`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.start(try launch("node1", stage: stage))
                 let process = try ChildProcess.start(
@@ -82,8 +79,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: browser != nil, "Chromium is not installed (apt-get install chromium)"))
-        func `the dashboard asks for a token where the node does`() async throws {
+        @Test(.needsBrowser) func `the dashboard asks for a token where the node does`() async throws {
             try await Stage.run { stage in
                 let file = "\(stage.folder)/tokens.json"
                 _ = try await stage.run(["token", "create", "a", "--role", "read", "--file", file])

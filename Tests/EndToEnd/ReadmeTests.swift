@@ -5,12 +5,21 @@ import Testing
 
 extension EndToEnd {
     @Suite struct Readme {
-        @Test(arguments: ReadmeScript.everywhere)
+        @Test(arguments: ReadmeScript.everywhere.filter { !$0.usesRedis })
         func `the commands of the documents do what they say`(_ script: ReadmeScript) async throws {
-            guard Self.hasRedis || !script.lines.contains(where: { $0.hasPrefix("redis-server") }) else {
-                return print("Redis is not installed: \(script.testDescription) was not run.")
-            }
-            try await Stage.run { stage in
+            try await run(script)
+        }
+
+        @Test(.needs("redis-server"), arguments: ReadmeScript.everywhere.filter(\.usesRedis))
+        func `the commands of the documents that use Redis do what they say`(_ script: ReadmeScript) async throws {
+            try await run(script)
+        }
+
+        /// Runs a script in its own network namespace, so that its ports are free. Without the right to create one,
+        /// scripts take turns.
+        private func run(_ script: ReadmeScript) async throws {
+            let isIsolated = await succeeds("unshare", "--net", "ip", "link", "set", "lo", "up")
+            try await Stage.run(isAlone: !isIsolated) { stage in
                 let folder = stage.folder + "/work"
                 try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
                 let file = stage.folder + "/readme.sh"
@@ -22,10 +31,11 @@ extension EndToEnd {
 
                     """ + script.lines.joined(separator: "\n") + "\n"
                 try text.write(toFile: file, atomically: true, encoding: .utf8)
+                let start = isIsolated ? Self.inNamespace : Self.onFreePorts
                 var launch = ChildProcess.Launch(
                     executable: "/usr/bin/env",
                     // `timeout` ends the whole process group, including the nodes of a script that hangs.
-                    arguments: ["timeout", "--kill-after=5", "120", "bash", "-c", Self.network, "readme", file],
+                    arguments: ["timeout", "--kill-after=5", "120", "bash", "-c", start, "readme", file],
                     errorFile: stage.folder + "/readme.err")
                 let own = (Stage.executable as NSString).deletingLastPathComponent
                 launch.environment = [
@@ -34,12 +44,6 @@ extension EndToEnd {
                 let process = try ChildProcess.start(launch)
                 let exit = try #require(await process.waitForExit(timeout: .seconds(130)))
                 let errors = (try? String(contentsOfFile: stage.folder + "/readme.err", encoding: .utf8)) ?? ""
-                guard exit != .code(Self.taken) else {
-                    print(
-                        "The ports of \(script.testDescription) are in use, and there is no network of our own to be had: it was not run."
-                    )
-                    return
-                }
                 try #require(exit == .code(0), "\(script.testDescription): \(process.output)\n\(errors)")
                 var rest = process.output[...]
                 for expectation in script.expectations {
@@ -128,22 +132,22 @@ extension EndToEnd {
                 """
         }
 
-        /// `tools/test` installs it where there is `apt-get`.
-        private static let hasRedis = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
-            .contains { FileManager.default.isExecutableFile(atPath: $0 + "/redis-server") }
+        private static let inNamespace =
+            #"exec unshare --net bash -c 'ip link set lo up && exec bash "$1"' readme "$1""#
 
-        private static let taken: Int32 = 99
-
-        /// Runs `$1` in its own network namespace, so that the README's ports are free. Without the right to create
-        /// one, runs it only if they are.
-        private static let network = """
-            if unshare --net true 2>/dev/null && command -v ip >/dev/null; then
-                exec unshare --net bash -c 'ip link set lo up && exec bash "$1"' readme "$1"
-            fi
+        /// Fails if a port is in use, as the script's commands would reach the program that listens there.
+        private static let onFreePorts = """
             for port in $(grep -oE '127\\.0\\.0\\.1:[0-9]+' "$1" | cut -d: -f2 | sort -u); do
-                if (exec 3<>/dev/tcp/127.0.0.1/$port) 2>/dev/null; then exit \(taken); fi
+                if (exec 3<>/dev/tcp/127.0.0.1/$port) 2>/dev/null; then
+                    echo "The script needs port $port, which is in use. Stop the program that listens there." >&2
+                    exit 1
+                fi
             done
             exec bash "$1"
             """
     }
+}
+
+extension ReadmeScript {
+    fileprivate var usesRedis: Bool { lines.contains { $0.hasPrefix("redis-server") } }
 }

@@ -27,6 +27,8 @@ final class LoneNode {
     /// What the disk answers to every load.
     var stored = LoadResult()
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
+    /// The wall clock, which only the test moves.
+    var wall = WallTime.zero
     private var nextToken: UInt64 = 1
 
     init(
@@ -54,7 +56,7 @@ final class LoneNode {
 
     func turn(after span: Span = .zero, _ body: (Engine) -> Void) {
         now = now + span
-        engine.beginTurn(now: now, wall: .zero)
+        engine.beginTurn(now: now, wall: wall)
         body(engine)
         drain()
     }
@@ -62,7 +64,7 @@ final class LoneNode {
     /// Ends the turn even if `body` throws.
     func turnThrowing(_ body: (Engine) throws -> Void) throws {
         let result = Result {
-            engine.beginTurn(now: now, wall: .zero); try body(engine)
+            engine.beginTurn(now: now, wall: wall); try body(engine)
         }
         drain()
         try result.get()

@@ -21,11 +21,12 @@ import Testing
             frame.write(correlation)
             frame.write(try request(.recordAct(act: act)))
         }
+        node.wall = WallTime(milliseconds: 5_000)
         node.turn { $0.clientConnected(ClientID(1), name: "ops") }
         try node.turnThrowing { try $0.received(frame.bytes, from: ClientID(1)) }
         let acts: [OperatorAct] = try node.document(node.ask(request(.listActs)))
         let short = "a " + String(repeating: "x", count: 158)
-        #expect(acts == [OperatorAct(id: act.id, time: 0, caller: "ops", action: "move", subject: short)])
+        #expect(acts == [OperatorAct(id: act.id, time: 5_000, caller: "ops", action: "move", subject: short)])
     }
 
     @Test func `an upgraded cluster records nothing before it is finalized`() throws {

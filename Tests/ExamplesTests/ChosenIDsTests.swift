@@ -5,7 +5,8 @@ import Testing
 
 @testable import HoldfastExamples
 
-@Suite(.enabled(if: ProcessInfo.processInfo.environment["HOLDFAST_LONG"] != nil)) struct ChosenIDsTests {
+@Suite(.enabled(if: ProcessInfo.processInfo.environment["HOLDFAST_LONG"] != nil, "needs HOLDFAST_LONG=1"))
+struct ChosenIDsTests {
     @Test func `a crash test uses a workload's ids, and sends no commands to an included kind`() async throws {
         var accounts = Workload<BankAccount>(
             command: { _ in BankAccount.Deposit(cents: 1) }, invariant: { $0.balance >= 0 })

@@ -43,11 +43,14 @@ import Testing
         }
     }
 
-    @Test func `localhost is served at both of its addresses`() async throws {
+    private static func hasIPv6() async -> Bool {
+        let server = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+        return (try? await server.bind(host: "::1", port: 0).get().close()) != nil
+    }
+
+    @Test(.enabled("needs IPv6") { await hasIPv6() })
+    func `localhost is served at both of its addresses`() async throws {
         let group = MultiThreadedEventLoopGroup.singleton
-        // Some machines have no IPv6.
-        guard let other = try? await ServerBootstrap(group: group).bind(host: "::1", port: 0).get() else { return }
-        try await other.close()
         try await GatewayStage.run(backend, change: { $0.address = "localhost:0" }) { address in
             let port = try #require(Int(address.split(separator: ":").last ?? ""))
             for host in ["127.0.0.1", "::1"] {

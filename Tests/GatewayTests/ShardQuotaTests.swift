@@ -15,7 +15,7 @@ import Testing
         (0..<200).map { Array("e\($0)".utf8) }.filter { (try? EntityID(utf8: $0))?.shard(of: 2) == shard }
     }
 
-    @Test func `a shard that answers nobody leaves slots to the others`() async throws {
+    @Test func `a stuck shard cannot take the slots of other shards`() async throws {
         let quota = ShardQuota(20, backend, shards: ["counter": 2])
         let (stuck, sound) = (ids(in: 0), ids(in: 1))
         let refused = Count()
@@ -43,12 +43,14 @@ import Testing
         #expect(answer == 2)
     }
 
-    @Test func `a kind whose shards are not known yet is not held up`() async throws {
-        let quota = ShardQuota(1, backend)
-        for _ in 0..<3 {
-            let answer = try await quota.with("cart", Array("a".utf8)) { 3 }
-            #expect(answer == 3)
-        }
+    @Test func `requests are not limited while their kind's shards are unknown`() throws {
+        let quota = ShardQuota(1, backend, shards: ["counter": 1])
+        let id = Array("a".utf8)
+        // No slot is released, so the second request of a known kind is one too many.
+        for _ in 0..<3 { #expect(try quota.acquire("cart", id) == nil) }
+        #expect(try quota.acquire("counter", id) != nil)
+        #expect(throws: GatewayError.self) { try quota.acquire("counter", id) }
+        #expect(try quota.acquire("cart", id) == nil)
     }
 
     @Test func `a failed look-up of a kind's shards is repeated`() async throws {

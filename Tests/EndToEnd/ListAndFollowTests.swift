@@ -5,7 +5,7 @@ import Testing
 
 extension EndToEnd {
     /// Queries, lists, feeds and expected revisions on the command line.
-    @Suite struct Finding {
+    @Suite struct ListAndFollow {
         private func lines(_ text: String) -> [String] { text.split(separator: "\n").map(String.init) }
 
         /// Runs `events follow` until it has printed `count` events.

@@ -3,8 +3,8 @@ import Testing
 
 @testable import HoldfastEngine
 
-/// Parts of the engine, each without an engine.
-struct PartTests {
+/// How a node notices that it has lost a peer, an owner or the majority.
+struct FailureDetectionTests {
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func `a silent peer is suspected once, but not for the time that this process was paused`() {
@@ -40,29 +40,5 @@ struct PartTests {
         owner.noteLoss(of: NodeID(3), leader: NodeID(1), now: at(time))
         owner.noteLoss(of: NodeID(2), leader: NodeID(1), now: at(time))
         #expect(owner.lost == (matters ? NodeID(2) : nil))
-    }
-
-    @Test func `two executions that crash one process after the other are both known to the third`() {
-        final class Recorder: ExecutionRecorder {
-            var remembered: Set<UInt64> = []
-            func remember(_ digest: UInt64) { remembered.insert(digest) }
-            func begin(
-                _: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?
-            ) {}
-            func end(wasExecuted: Bool) {}
-            func forget(where _: ([UInt8]) -> Bool) {}
-        }
-        let (recorder, executions) = (Recorder(), [Execution.load("counter", [97]), Execution.load("counter", [98])])
-        let guards = executions.map {
-            CrashGuard(recorder: recorder, lastExecution: LastExecution($0, request: nil), broken: [], now: .zero)
-        }
-        let known = executions.filter { execution in guards[1].wasRunning(execution, now: .zero) }
-        #expect(known == executions)
-    }
-
-    @Test func `leaders report changes often, and everything now and then`() {
-        var reporter = Reporter(now: at(0))
-        let due = [200, 300, 400, 2_000, 2_200].map { reporter.due(now: at($0), EngineSettings()) }
-        #expect(due == [.changes, nil, .changes, .everything, .changes])
     }
 }

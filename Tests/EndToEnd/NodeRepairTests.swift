@@ -4,8 +4,8 @@ import HoldfastProcesses
 import Testing
 
 extension EndToEnd {
-    /// Repairing and compacting folders, and disks that are too small.
-    @Suite struct Care {
+    /// `holdfast node repair`.
+    @Suite struct NodeRepair {
         /// Changes a byte in every copy of an event on the disk.
         private func damage(_ path: String, _ event: String, _ stage: Stage) throws {
             var bytes = try stage.content(path)
@@ -49,7 +49,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a stale copy is told of the command, and mended by it`() async throws {
+        @Test func `a stale copy refuses to start, and the repair that it suggests restores it`() async throws {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 let victim = nodes[2]
@@ -109,105 +109,6 @@ extension EndToEnd {
                 _ = try stage.begin(node.launch)
                 let back = try await stage.restart(other)
                 #expect(try await stage.get("alice", at: back).line == "3")
-            }
-        }
-
-        @Test func `entries that are not retained go, and compacting gives their space back`() async throws {
-            try await Stage.run { stage in
-                let settings = stage.folder + "/settings.json"
-                try Data(#"{"checkpoint-entries": 200, "retain": 10}"#.utf8).write(to: URL(fileURLWithPath: settings))
-                let node = try await stage.start(
-                    stage.launch("node1", arguments: ["--config", settings, "--shards", "1"]))
-                let load = try await stage.run(
-                    ["bench", "--seconds", "3", "--callers", "32", "--entities", "10"], at: node)
-                #expect(load.exit == .code(0), "\(load)")
-                let data = ["--data", node.launch.data]
-                func first() async throws -> Int64 {
-                    let lines = try await stage.run(["journal", "retention", "--json"] + data).output.split(
-                        separator: "\n")
-                    return try lines.map { try JSONValue.parse(String($0)) }.first {
-                        $0["shard"]?.string == "counter/0"
-                    }?["first"]?.integer ?? 0
-                }
-                _ = await waitUntil(within: .seconds(15), every: .milliseconds(100)) { (try? await first()) ?? 0 > 100 }
-                #expect(try await first() > 100)
-                let sum = try await stage.get("bench-1", at: node).line
-                let busy = try await stage.run(["journal", "compact"] + data)
-                #expect(busy.exit == .code(69) && busy.errors.contains("in use"), "\(busy)")
-                await node.stop()
-                let compacted = try await stage.run(["journal", "compact", "--json"] + data)
-                #expect(compacted.exit == .code(0), "\(compacted)")
-                let report = try JSONValue.parse(compacted.line)
-                #expect(report["bytesAfter"]?.integer ?? .max < report["bytesBefore"]?.integer ?? 0, "\(report)")
-                #expect(try await stage.run(["journal", "verify"] + data).exit == .code(0))
-                let back = try await stage.restart(node)
-                #expect(try await stage.get("bench-1", at: back).line == sum)
-                // Trimmed entries are covered by the checkpoint, also in a backup and an export.
-                let (backup, export) = (stage.folder + "/b", stage.folder + "/e")
-                #expect(try await stage.run(["cluster", "backup", "--to", backup], at: back).exit == .code(0))
-                #expect(try await stage.run(["journal", "export", "--from", backup, "--to", export]).exit == .code(0))
-                for (name, arguments) in [("restore", ["--from", backup]), ("import", ["--from", export])] {
-                    let launch = try stage.launch(name)
-                    let made = try await stage.run(["journal", name, "--data", launch.data] + arguments)
-                    #expect(made.exit == .code(0), "\(made)")
-                    #expect(try await stage.get("bench-1", at: stage.start(launch)).line == sum)
-                }
-            }
-        }
-
-        /// A file system of 1 MiB; nil if this user cannot create one.
-        private func smallDisk(_ path: String, _ stage: Stage) async throws -> Bool {
-            #if os(Linux)
-                guard geteuid() == 0 else { return false }
-                try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-                return try await run("mount", ["-t", "tmpfs", "-o", "size=256k", "tmpfs", path])
-            #else
-                return false
-            #endif
-        }
-
-        private func run(_ name: String, _ arguments: [String]) async throws -> Bool {
-            let process = try ChildProcess.start(
-                ChildProcess.Launch(executable: "/usr/bin/" + name, arguments: arguments, errorFile: "/dev/null"))
-            return await process.waitForExit(timeout: .seconds(10)) == .code(0)
-        }
-
-        @Test func `a disk that fills during a backup is told, and nothing is left on it`() async throws {
-            try await Stage.run { stage in
-                let disk = stage.folder + "/disk"
-                guard try await smallDisk(disk, stage) else { return }
-                let node = try await stage.startOne()
-                // More than the small disk can hold, at about 100 bytes an entry.
-                var operations = 0
-                while operations < 10_000 {
-                    let load = try await stage.run(
-                        ["bench", "--json", "--seconds", "1", "--callers", "32", "--entities", "100"], at: node)
-                    try #require(load.exit == .code(0), "\(load)")
-                    let done =
-                        try #require(try JSONSerialization.jsonObject(with: Data(load.output.utf8)) as? [String: Any])[
-                            "operations"] as? Int
-                    operations += try #require(done.flatMap { $0 > 0 ? $0 : nil }, "\(load)")
-                }
-                do {
-                    for arguments in [
-                        ["journal", "backup", "--to", disk + "/b.db", "--data", node.launch.data],
-                        ["journal", "export", "--to", disk + "/e.jsonl", "--data", node.launch.data],
-                        ["cluster", "backup", "--to", disk + "/b", "--connect", node.address],
-                        ["journal", "restore", "--from", node.launch.data + "/journal.db", "--data", disk + "/new"],
-                    ] {
-                        let result = try await stage.run(arguments)
-                        #expect(result.exit == .code(74), "\(arguments): \(result)")
-                        #expect(
-                            result.errors.lowercased().contains("full") || result.errors.contains("No space"),
-                            "\(arguments): \(result)")
-                        #expect(try FileManager.default.contentsOfDirectory(atPath: disk) == [], "\(arguments)")
-                    }
-                    #expect(try await stage.increment("alice", by: 1, at: node).line == "1")
-                } catch {
-                    _ = try await run("umount", ["-l", disk])
-                    throw error
-                }
-                _ = try await run("umount", ["-l", disk])
             }
         }
     }
