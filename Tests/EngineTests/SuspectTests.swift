@@ -58,6 +58,32 @@ import Testing
         #expect(node.onTrial != nil)
     }
 
+    @Test func `an entity's requests keep their order behind one that is tried, without a trial of their own`() throws {
+        let node = try LoneNode()
+        node.trialsTakeTime = true
+        let tokens = [command("first", .afterLoss), command("second", by: 2), command(nil, by: 3)].map(node.ask)
+        #expect(tokens.allSatisfy { node.responses[$0] == nil })
+        node.endTrial()
+        let revisions = tokens.map { token -> UInt64 in
+            if case .committed(let done)? = node.responses[token] { done.revision } else { 0 }
+        }
+        #expect(revisions == [1, 2, 3] && node.onTrial == nil)
+        let later = node.ask(command("later", by: 4))
+        #expect(node.responses[later] != nil)
+    }
+
+    @Test(arguments: [(400, 0), (2_000, 1)])
+    func `an owner that may have been replaced during a pause tries requests first`(pause: Int64, trials: Int) throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let owner = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm != nil })
+        owner.beginTurn(now: cluster.now + .milliseconds(pause), wall: owner.wall)
+        owner.tick()
+        cluster.ask(command("k"), at: owner.node)
+        var outputs = EngineOutputs()
+        owner.flush(into: &outputs)
+        #expect(outputs.trials.count == trials)
+    }
+
     private func query(
         _ name: String = "balance", _ attempt: Attempt = .first, _ consistency: ReadConsistency = .linearizable
     ) -> Request {

@@ -293,6 +293,7 @@ extension Engine {
             // The first gap is the time that recovery took, not a pause.
             if hasTicked { notice("the process was paused for \(gap.milliseconds) ms") }
             resume()
+            doubtOwnership(afterPauseOf: gap)
         }
         hasTicked = true
         let swept = groups.sweep()

@@ -146,6 +146,10 @@ public struct ShardMachine: Sendable {
         if let position = entities.position(of: entity) { entities.pin(position) }
     }
 
+    package mutating func isPinned(_ entity: [UInt8]) -> Bool {
+        entities.position(of: entity).map { entities.slots[$0].isPinned } ?? false
+    }
+
     /// - Returns: whether any entity stays pinned.
     package mutating func unpin(except kept: Set<[UInt8]>) -> Bool { entities.unpin(except: kept) }
 

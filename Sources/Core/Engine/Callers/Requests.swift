@@ -73,6 +73,7 @@ extension Engine {
     func submit(_ pending: OpenRequest, to replica: Replica) {
         if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
         if replica.callers.hasLines, joinLine(pending, in: replica) { return }
+        if !crashGuard.entitiesOnTrial.isEmpty, waitBehindTrial(pending, in: replica) { return }
         switch pending.request {
         case .command(let command): decide(command, pending, replica)
         case .query(let query): ask(query, pending, replica, isLocal: false)

@@ -25,6 +25,8 @@ final class CrashGuard {
     var suspects = Suspects()
     /// The groups that keep entities in memory for trials.
     var groupsWithPins: Set<GroupID> = []
+    /// The entities of `requests`.
+    private(set) var entitiesOnTrial: Set<[UInt8]> = []
     private var lost = LostProcesses()
     private var trials = Trials()
     /// Names each execution for the next process of this node.
@@ -55,6 +57,8 @@ final class CrashGuard {
         var execution: Execution
         /// Whether a lost process is known to have had it. Otherwise it only may have had it.
         var isKnown: Bool
+        /// Nothing is suspected of it: it only keeps its place behind an earlier request of its entity.
+        var isOnlyInLine = false
         /// Trials of it alone that proved nothing.
         var attempts = 0
 
@@ -161,8 +165,10 @@ final class CrashGuard {
 
     // MARK: Trials
 
-    func test(_ subject: Subject, _ execution: Execution, isKnown: Bool) {
-        trials.waiting.append(Candidate(subject: subject, execution: execution, isKnown: isKnown))
+    func test(_ subject: Subject, _ execution: Execution, isKnown: Bool, isOnlyInLine: Bool = false) {
+        if case .request = subject { entitiesOnTrial.insert(execution.entity) }
+        trials.waiting.append(
+            Candidate(subject: subject, execution: execution, isKnown: isKnown, isOnlyInLine: isOnlyInLine))
     }
 
     /// The copies to fork now.
@@ -207,8 +213,15 @@ final class CrashGuard {
             let isProof = isProof || broken.contains(.condemnWithoutProof)
             crashed(tried[survivors], isProof: isProof, wasAlone: run.isAlone, now, act)
         }
+        // They need no copy of their own. With one, a busy entity's requests would never stop waiting for copies.
+        let inLine = trials.together.isEmpty ? Array(trials.waiting.prefix(while: \.isOnlyInLine)) : []
+        trials.waiting.removeFirst(inLine.count)
+        for candidate in inLine { act(candidate, .harmless) }
+        listEntities()
         return Set(tried.compactMap(\.checkpoint)).sorted()
     }
+
+    private func listEntities() { entitiesOnTrial = Set(requests.compactMap { $0.request.subject?.entity }) }
 
     /// A copy ended while it ran this.
     private func crashed(
@@ -277,6 +290,7 @@ final class CrashGuard {
         if !trials.postponed.isEmpty, trials.resumesAt <= now {
             trials.waiting += exchange(&trials.postponed, with: [])
         }
+        if !expired.isEmpty { listEntities() }
         suspects.forget(now: now)
         lost.forget(now: now)
         return expired

@@ -162,10 +162,35 @@ extension Engine {
     // MARK: Trials
 
     /// Its entity stays in memory until the trial, which proves nothing without the state.
-    func test(_ pending: OpenRequest, _ execution: Execution, isKnown: Bool, in replica: Replica) {
+    func test(
+        _ pending: OpenRequest, _ execution: Execution, isKnown: Bool, isOnlyInLine: Bool = false, in replica: Replica
+    ) {
         replica.shard!.pin(execution.entity)
         crashGuard.groupsWithPins.insert(replica.group)
-        crashGuard.test(.request(pending), execution, isKnown: isKnown)
+        crashGuard.test(.request(pending), execution, isKnown: isKnown, isOnlyInLine: isOnlyInLine)
+    }
+
+    /// Keeps the order of an entity's requests while an earlier one waits for a trial; false if none does.
+    @inline(never)
+    func waitBehindTrial(_ pending: OpenRequest, in replica: Replica) -> Bool {
+        let execution: Execution
+        switch pending.request {
+        case .command(let command) where command.attempt != .afterLoss:
+            execution = Execution(command)
+            if crashGuard.wasRunning(execution, command.request, now: now) { return false }
+        case .query(let query) where query.attempt != .afterLoss:
+            execution = Execution(query)
+            if crashGuard.wasRunning(execution, now: now) { return false }
+        // `screen` decides about what a lost process is known to have had.
+        default: return false
+        }
+        // Another kind may have an entity with the same id.
+        guard pending.trial == .none, crashGuard.entitiesOnTrial.contains(execution.entity),
+            replica.shard!.isPinned(execution.entity)
+        else { return false }
+        let isDoubtful = mayHaveRun(execution, in: replica, isLocal: false)
+        test(pending, execution, isKnown: false, isOnlyInLine: !isDoubtful, in: replica)
+        return true
     }
 
     func unpinTested() {
@@ -266,10 +291,20 @@ extension Engine {
         for replica in replicas { replica.formerOwner.noteLoss(of: peer, leader: replica.raft.leader, now: now) }
     }
 
-    /// Whether a lost process may have been executing this, as far as this node knows.
+    /// After a long pause, other nodes may own this one's shards and get the same requests. A request that crashes
+    /// processes would then end two, so all are tried first until this node has heard of its successors.
+    func doubtOwnership(afterPauseOf gap: Span) {
+        guard gap >= settings.peerTimeout else { return }
+        for replica in replicas where replica.servingTerm != nil && replica.raft.configuration.voters.count > 2 {
+            replica.formerOwner.mayBeThisNodeUntil = now + settings.peerTimeout
+        }
+    }
+
+    /// Whether a lost process or another owner may have been executing this, as far as this node knows.
     @inline(__always)
     private func mayHaveRun(_ execution: @autoclosure () -> Execution, in replica: Replica, isLocal: Bool) -> Bool {
         if isLocal { return crashGuard.mayHaveRun(execution(), at: nil) }
+        if now < replica.formerOwner.mayBeThisNodeUntil { return true }
         return replica.formerOwner.lost.map { crashGuard.mayHaveRun(execution(), at: $0) } ?? false
     }
 
@@ -283,6 +318,8 @@ struct FormerOwner {
     private var last: (node: NodeID, until: Instant)?
     /// The last owner whose process was lost.
     private(set) var lost: NodeID?
+    /// After a pause, this node may itself have been replaced.
+    var mayBeThisNodeUntil = Instant.zero
 
     mutating func followed(_ leader: NodeID, now: Instant) { last = (leader, now) }
     mutating func replaced(now: Instant) { last?.until = now }
