@@ -66,6 +66,34 @@ import Testing
         #expect(try verify(folder).replayed == 2)
     }
 
+    @Test(arguments: [false, true])
+    func `an entity may begin at a later revision only after an erasure`(isErased: Bool) throws {
+        let folder = Folder()
+        let (file, _) = try JournalFile.opened(folder)
+        var log = LogMaker()
+        // As a restore writes it for an entity of which the backup has no entry.
+        let pepper = UniqueID.zero
+        let erasure = #"[{"erase":{"entity":7,"pepper":"\#(pepper)","revision":4,"entries":[],"keys":[]}}]"#
+        var details = EntryRecord.Details(age: .zero, version: 1, salt: .zero)
+        details.actions = Array((isErased ? erasure : #"[{"done":[1]}]"#).utf8)
+        let record = EntryRecord(
+            entity: [], firstRevision: 0, events: Array("[]".utf8), request: nil, fingerprint: 0, reply: [],
+            recordedAt: .zero, details: details)
+        let entries = [log.record(record)] + log.increments(1, from: 5)
+        var (point, state) = checkpoint(entries.last!)
+        state.entities = [EntityRow(entity: Array("alice".utf8), stored: balance(5, #"{"balance":10}"#))]
+        try file.write(
+            batch { [point, state] in
+                $0.createGroup(descriptor(kind: "counter"))
+                $0.hardState(group1, term: Term(1), vote: nil)
+                $0.append(group1, entries)
+                $0.checkpoint(group1, at: point, state)
+                $0.commit(group1, LogIndex(2))
+            })
+        try file.close()
+        #expect(try verify(folder).problems.isEmpty == isErased)
+    }
+
     /// Each state is written with a valid checksum.
     static let damages: [(alice: (UInt64, String)?, word: String)] = [
         (

@@ -45,7 +45,7 @@ final class ParallelReplay {
         for thread in threads { thread.submit { $0.note(forms, of: replica) } }
     }
 
-    /// Reports an entry of an erased entity. It affects only the commands after it.
+    /// Reports an erasure, or an entry of an erased entity. It affects only the commands after it.
     func noteErased(_ replica: Int64) {
         guard erased.insert(replica).inserted else { return }
         for thread in threads {

@@ -1,4 +1,5 @@
 import HoldfastEngine
+import HoldfastEntities
 import HoldfastPrimitives
 public import HoldfastShards
 import Synchronization
@@ -252,6 +253,7 @@ final class Verifier {
     ) {
         // Their numbers in `JournalRow.columns`.
         let (events, entity, first, version, metadata): (Int32, Int32, Int32, Int32, Int32) = (5, 6, 7, 17, 19)
+        let actions: Int32 = 20
         if row.isBlob(events) {
             if BlankRecord(row.bytes(events)) != nil { return replay.noteErased(replica) }
             if index <= chain.base.index { replay.noteOpaque(replica) }
@@ -259,6 +261,10 @@ final class Verifier {
         }
         let name = row.borrowed(entity)
         if name.isEmpty, !row.isNull(metadata) { chain.forms.follow(metadata: row.bytes(metadata)) }
+        // A restore may erase an entity of which the backup has no entry.
+        if name.isEmpty, !row.isNull(actions), let list = try? Action.list(from: row.bytes(actions)) {
+            for case .erase in list { replay.noteErased(replica) }
+        }
         guard !name.isEmpty, part.has(name) else { return }
         if !reader.log.scrubs.isEmpty, reader.log.isErased(Array(name), at: index, in: replica) {
             return replay.noteErased(replica)
