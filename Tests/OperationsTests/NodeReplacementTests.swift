@@ -38,6 +38,29 @@ struct NodeReplacementTests {
         for node in [two, one] { await node.stop() }
     }
 
+    @Test(arguments: [false, true])
+    func `a repair that was killed after it had set the files aside can be run again`(isWithin: Bool) async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let (one, two, three) = try await startThree()
+        await three.stop()
+        let aside = "\(folder)/three\(isWithin ? "/" : ".")set-aside-20260301T120000Z"
+        if isWithin { try FileManager.default.createDirectory(atPath: aside, withIntermediateDirectories: false) }
+        let moved = isWithin ? "/journal.db" : ""
+        try FileManager.default.moveItem(atPath: "\(folder)/three\(moved)", toPath: aside + moved)
+
+        let again = configuration("three", seeds: [one.address])
+        let done = try await NodeReplacement.run(again, kinds: [Counter.self])
+        #expect(done.replaced == three.id.rawValue && done.setAside.hasSuffix("set-aside-20260301T120000Z"))
+
+        // The files of a completed repair do not stand in for a lost journal.
+        for name in ["journal.db", "journal.db-wal"] { unlink("\(folder)/three/\(name)") }
+        let failure = await #expect(throws: OperationFailure.self) {
+            _ = try await NodeReplacement.run(again, kinds: [Counter.self])
+        }
+        #expect(failure?.message.contains("no journal") == true)
+        for node in [two, one] { await node.stop() }
+    }
+
     @Test func `a repair moves the old node's pins to the new one, and returns its name`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let (one, two, three) = try await startThree()

@@ -61,9 +61,12 @@ public struct NodeReplacement: Hashable, Sendable {
         var configuration = configuration
         // The name is in use until the old node is removed; until then the cluster chooses one.
         configuration.name = ""
-        let folder = try JournalFolder(locking: configuration.dataDirectory)
-        let (member, status) = try await MemberLookup.find(folder.identity(), named: old, by: configuration)
-        let aside = try SetAside(folder, stamp: stamp())
+        let (aside, member, status) =
+            if let resumed = try await resume(configuration, old) {
+                resumed
+            } else {
+                try await begin(configuration, old)
+            }
         setAside(aside.location)
         let node: Node
         do {
@@ -85,6 +88,24 @@ public struct NodeReplacement: Hashable, Sendable {
         return NodeReplacement(
             replaced: member.id.rawValue, name: member.name, node: node.id.rawValue, setAside: aside.location,
             newName: newName, pinned: status.silenceMax == nil ? nil : pinned.map(\.shard))
+    }
+
+    private typealias Beginning = (aside: SetAside, member: Member, status: ClusterStatus)
+
+    private static func begin(_ configuration: NodeConfiguration, _ old: String?) async throws -> Beginning {
+        let folder = try JournalFolder(locking: configuration.dataDirectory)
+        let (member, status) = try await MemberLookup.find(folder.identity(), named: old, by: configuration)
+        return (try SetAside(folder, stamp: stamp()), member, status)
+    }
+
+    /// Goes on with a repair that ended after it had set the files aside, and before its new node joined.
+    private static func resume(_ configuration: NodeConfiguration, _ old: String?) async throws -> Beginning? {
+        guard let aside = SetAside(unfinishedIn: configuration.dataDirectory) else { return nil }
+        try aside.finish()
+        let identity = try JournalFolder(locking: aside.location).identity()
+        let (member, status) = try await MemberLookup.find(identity, named: old, by: configuration)
+        // Otherwise the files are those of a repair that was completed.
+        return member.status == .removed ? nil : (aside, member, status)
     }
 
     /// Removes the old member, waits until the new node has its replicas, and returns its name.
@@ -259,6 +280,33 @@ private struct SetAside {
                 throw error
             }
         }
+    }
+
+    /// The files that were set aside last; nil if there are none, or if the folder may belong to a node.
+    init?(unfinishedIn path: String) {
+        folder = URL(fileURLWithPath: path).path
+        if FileManager.default.fileExists(atPath: "\(folder)/\(Self.journal)") {
+            guard let new = try? JournalFolder(locking: folder).identity(), new.cluster == nil else { return nil }
+        }
+        func stamps(after prefix: String) -> [(stamp: Substring, path: String)] {
+            let (parent, name) = (
+                NSString(string: prefix).deletingLastPathComponent, NSString(string: prefix).lastPathComponent
+            )
+            return ((try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? [])
+                .filter { $0.hasPrefix(name) && !Self.names(in: "\(parent)/\($0)").isEmpty }
+                .map { ($0.dropFirst(name.count), "\(parent)/\($0)") }
+        }
+        let found = stamps(after: "\(folder).set-aside-") + stamps(after: "\(folder)/set-aside-")
+        guard let newest = found.max(by: { $0.stamp < $1.stamp }) else { return nil }
+        (location, isWithin) = (newest.path, newest.path.hasPrefix(folder + "/"))
+    }
+
+    /// Moves the files that an interruption has left behind their journal.
+    func finish() throws {
+        let left = Self.names(in: folder)
+        guard isWithin, !left.contains(Self.journal) else { return }
+        let moved = Self.names(in: location)
+        try Self.move(left.filter { !moved.contains($0) }, from: folder, to: location)
     }
 
     /// Restores the old folder, unless the new one already belongs to a node.
