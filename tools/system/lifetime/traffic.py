@@ -10,7 +10,7 @@ from collections.abc import Callable
 from . import claims
 from .customers import receipt_of
 from .life import Life
-from .model import CLOSED, METERS, NEVER_MILLISECONDS, Command, Entity, Outcome
+from .model import CLOSED, METERS, MORE_THAN_ANYBODY_HAS, NEVER_MILLISECONDS, Command, Entity, Outcome
 from .processes import at_once
 
 VETERAN = Entity("account", "veteran")
@@ -37,7 +37,7 @@ def _pay_in(life: Life, dice: random.Random, account: Entity) -> None:
 
 
 def _withdraw(life: Life, dice: random.Random, account: Entity) -> None:
-    cents = dice.choice([dice.randint(1, 300), 10**15])
+    cents = dice.choice([dice.randint(1, 300), MORE_THAN_ANYBODY_HAS])
     life.customers.send(account, "withdraw", {"cents": cents}, insists=cents > 300 or dice.random() < 0.5)
 
 

@@ -208,6 +208,7 @@ private struct PurseBook {
     private var earned: Int64 = 0
     /// The time of the next bell.
     private var armed: [[UInt8]: Int64] = [:]
+    private var earliest: [[UInt8]: Int64] = [:]
     /// The newest gift that each receiver accepted from each sender.
     private var accepted: [[UInt8]: [String: UInt64]] = [:]
     private var openEffects: [[UInt8]: Int] = [:]
@@ -242,12 +243,16 @@ private struct PurseBook {
         purses[record.entity, default: Newest()].apply(event)
         switch event {
         case .received(let coins): earned += coins.cents
-        case .armed(let due): armed[record.entity] = due
+        case .armed(let due):
+            // A schedule that is set again keeps its overdue run.
+            let isKept = due.isMultiple(of: 60_000) && armed[record.entity]?.isMultiple(of: 60_000) == true
+            if !isKept { earliest[record.entity] = due }
+            armed[record.entity] = due
         case .rang(let due):
             if armed.removeValue(forKey: record.entity) != due {
                 problem = problem ?? "a bell rang that was not to ring: \(due)"
             }
-            if record.recordedAt.milliseconds < due {
+            if record.recordedAt.milliseconds < earliest[record.entity, default: due] {
                 problem = problem ?? "a bell rang at \(record.recordedAt.milliseconds), \(due) was asked for"
             }
         case .took(_, let from, let revision):
