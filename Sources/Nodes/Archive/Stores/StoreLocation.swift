@@ -54,8 +54,9 @@ package struct StoreLocation: Sendable {
         }
         guard let make = Self.s3.withLock({ $0 }) else {
             throw .usage(
-                "this program was built without S3, so it cannot use \(text). Add the product HoldfastS3 to its "
-                    + "target, and call `S3Support.enable()` first in `main`; or archive to a folder.")
+                "this program was built without S3, so it cannot use \(text). In an application, add the product "
+                    + "HoldfastS3, and call `S3Support.enable()` first in `main`. Otherwise use the complete program: "
+                    + "`swift build --product holdfast`.")
         }
         store = try make(String(bucket), parts.dropFirst().joined(separator: "/"), options)
     }

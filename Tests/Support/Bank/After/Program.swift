@@ -1,6 +1,7 @@
 import Foundation
 import Holdfast
 import HoldfastCommands
+import HoldfastS3
 
 /// Nodes with accounts and orders, `Bank node --data data/1`, and workers beside them, `Bank work mailer out.txt`.
 @main
@@ -9,6 +10,7 @@ struct Program {
         if CommandLine.arguments.dropFirst().first == "work" {
             return try await work(Array(CommandLine.arguments.dropFirst(2)))
         }
+        S3Support.enable()
         await HoldfastProgram(
             name: "Bank", kinds: [BankAccount.self, Order.self] + counters, effects: effects, readModels: readModels
         ).run()
