@@ -132,8 +132,8 @@ package struct ConsistentCut {
 }
 
 /// Keeps the members of a cluster from trimming while a backup or a verification reads their entries.
-struct TrimmingPause {
-    private let cluster: Cluster
+package struct TrimmingPause {
+    private let cluster: any ClusterAccess
     private let nodes: [NodeID]
     private let backup = UInt64.random(in: .min ... .max)
 
@@ -141,9 +141,9 @@ struct TrimmingPause {
 
     /// Runs `body` during a pause. Members with older programs, and those that do not answer, go on trimming; the copy
     /// notices if that concerns it.
-    static func of<Value>(_ cluster: Cluster, _ status: ClusterStatus, during body: () async throws -> Value)
-        async throws -> Value
-    {
+    package static func of<Value>(
+        _ cluster: any ClusterAccess, _ status: ClusterStatus, during body: () async throws -> Value
+    ) async throws -> Value {
         let members = status.members.filter { $0.isReachable && $0.format ?? 0 >= FormatVersion.fourth }
         let pause = TrimmingPause(cluster: cluster, nodes: members.map(\.node))
         await pause.send(ReplicaInquiry.TrimPause.millisecondsMax)

@@ -63,7 +63,7 @@ public struct OperationFailure: Error, Hashable {
         OperationFailure(.journal, "cannot-write", message)
     }
 
-    static func newerVersion(_ path: String, _ found: String, supported: Int) -> OperationFailure {
+    package static func newerVersion(_ path: String, _ found: String, supported: Int) -> OperationFailure {
         OperationFailure(
             .unreadable, "newer-version",
             "\(path) was written by a newer version of Holdfast: it has \(found), and this version reads up to "

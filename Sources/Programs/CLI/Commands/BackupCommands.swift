@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastArchive
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
@@ -118,20 +119,21 @@ struct JournalBackup: ParsableCommand {
     }
 }
 
-struct JournalRestore: ParsableCommand {
+struct JournalRestore: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Create a node's folder from the backup of a node or of a cluster.",
+        abstract: "Create a node's folder from a backup or an archive.",
         discussion: """
             The node that starts on the folder forms a new cluster with a new UUID, unrelated to the old nodes. Other \
             nodes join it with empty folders.
 
             Revisions, times and request ids are preserved. With --until, each shard is restored up to its last entry \
-            recorded by that time, according to its owners' clocks. The command first prints how much is left out.
+            recorded by that time, according to its owners' clocks. For a backup, the command first prints how much is \
+            left out. From an archive it needs room for twice the result.
             """)
 
     @Option(
-        help: ArgumentHelp("The backup of a node or a cluster, or a stopped node's journal.db.", valueName: "path"),
+        help: ArgumentHelp("A backup, a stopped node's journal.db, or an archive: a folder or s3://BUCKET/PREFIX.", valueName: "path"),
         completion: .file())
     var from: String
 
@@ -159,27 +161,56 @@ struct JournalRestore: ParsableCommand {
             valueName: "kind=count"))
     var shards: [String] = []
 
-    @Flag(help: "Restore even if the backup lacks shards, which then start empty.")
+    @Flag(help: "Restore even if a backup lacks shards, which then start empty, or an archive their newest entries.")
     var partial = false
 
     @Flag(help: "Check the backup and show what would be restored, without creating the folder.")
     var dryRun = false
 
+    @OptionGroup var store: StoreOptions
     @OptionGroup var output: OutputOptions
 
-    func run() throws { try NewFolder(data, for: "restore").fill(restore) }
-
-    private func restore(to folder: NewFolder) throws {
+    func run() async throws {
         let shards = try shardCounts()
-        let source = try BackupSource(from)
+        let folder = try NewFolder(data, for: "restore")
+        defer { folder.discard() }
+        do {
+            let report: Report
+            if let archive = try await store.archive(ifAt: from) {
+                report = try await restore(archive, to: folder.draft, shards: shards)
+            } else {
+                report = Report(summary: try restore(from, until: until, to: folder.draft, shards: shards))
+            }
+            if !dryRun { try folder.moveIntoPlace() }
+            show(report)
+        } catch {
+            throw folder.explaining(error)
+        }
+    }
+
+    private func restore(_ archive: Archive, to draft: String, shards: [String: Int]) async throws -> Report {
+        try requireCluster(archive.cluster)
+        // On the disk of the result, as a temporary folder may be too small.
+        let scratch = draft + "/archive"
+        defer { try? FileManager.default.removeItem(atPath: scratch) }
+        let journal = try await output.withBytesRead {
+            try await archive.writeJournal(in: scratch, until: until, isPartial: partial, progress: $0)
+        }
+        journal.notes.forEach(StandardError.line)
+        return Report(summary: try restore(journal.path, until: nil, to: draft, shards: shards), archive: journal.origin)
+    }
+
+    private func requireCluster(_ found: UniqueID?) throws {
+        guard let cluster, let found, found.description.lowercased() != cluster.lowercased() else { return }
+        throw CommandFailure(
+            .refused, "other-cluster", "\(from) belongs to cluster \(found), not to \(cluster). Nothing was made.")
+    }
+
+    private func restore(_ path: String, until: WallTime?, to draft: String, shards: [String: Int]) throws -> Restoration.Summary {
+        let source = try BackupSource(path)
         let reader = source.reader
         defer { reader.close() }
-        if let cluster, let found = try reader.identity().cluster?.description,
-            found.lowercased() != cluster.lowercased()
-        {
-            throw CommandFailure(
-                .refused, "other-cluster", "\(from) belongs to cluster \(found), not to \(cluster). Nothing was made.")
-        }
+        try requireCluster(try reader.identity().cluster)
         try Restoration.check(shards: shards, in: reader)
         _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
         var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list), shards: shards)
@@ -187,15 +218,14 @@ struct JournalRestore: ParsableCommand {
             try restoration.requireAllShards(
                 otherwise: "Restore the backup of a node that had them all, or give --partial to start them empty.")
         }
-        if dryRun { return show(restoration.summary) }
+        if dryRun { return restoration.summary }
         // Printed before anything is removed, so that the user can still stop the command.
         if !output.json { leftOut(restoration.summary).forEach(StandardError.line) }
         let total = try reader.rowCountMax()
         try output.withProgress("restoring") { bar in
-            try restoration.write(to: folder.draft) { bar.show($0, of: total) }
+            try restoration.write(to: draft) { bar.show($0, of: total) }
         }
-        try folder.moveIntoPlace()
-        show(restoration.summary)
+        return restoration.summary
     }
 
     private func shardCounts() throws -> [String: Int] {
@@ -240,8 +270,23 @@ struct JournalRestore: ParsableCommand {
         return lines
     }
 
-    private func show(_ summary: Restoration.Summary) {
-        guard !output.json else { return StandardOutput.json(summary) }
+    /// The summary's members, and `archive` if it is from one.
+    private struct Report: Encodable {
+        var summary: Restoration.Summary
+        var archive: ArchivedJournal.Origin?
+
+        private enum Key: CodingKey { case archive }
+
+        func encode(to encoder: any Encoder) throws {
+            try summary.encode(to: encoder)
+            var members = encoder.container(keyedBy: Key.self)
+            try members.encodeIfPresent(archive, forKey: .archive)
+        }
+    }
+
+    private func show(_ report: Report) {
+        guard !output.json else { return StandardOutput.json(report) }
+        let summary = report.summary
         if dryRun {
             StandardOutput.line("\(from) can be restored: \(counted(summary.shards, "shard")). Nothing was made.")
             for line in leftOut(summary) { StandardOutput.line(line) }
@@ -254,6 +299,7 @@ struct JournalRestore: ParsableCommand {
             StandardOutput.line(
                 "\(kind.kind) \(dryRun ? "would have" : "has") \(kind.to) shards instead of \(kind.from)")
         }
+        if let archive = report.archive { StandardOutput.line("The data is as of \(archive.asOf).") }
         if let count = summary.erased {
             StandardOutput.line(
                 "\(counted(count, "entity was", "entities were")) erased since the backup, and "

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastArchive
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
@@ -7,6 +8,7 @@ import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProcesses
 import HoldfastProtocol
 import HoldfastShards
 
@@ -251,10 +253,11 @@ struct JournalCompact: ParsableCommand {
 struct JournalVerify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Verify a journal, a backup, or all journals of a cluster.",
+        abstract: "Verify a journal, a backup, an archive, or all journals of a cluster.",
         discussion: """
             With --data or --from, all checksums are recomputed, and the states of this program's kinds are rebuilt \
-            from their events and compared with the stored ones.
+            from their events and compared with the stored ones. Of an archive every piece is read, and its newest \
+            moment is assembled in a temporary folder.
 
             With --connect, every node reads its own journal, and the replicas of each shard are compared. The first \
             differing entry is reported, as are entities with different states. Comparing states appends an entry to \
@@ -268,9 +271,11 @@ struct JournalVerify: AsyncParsableCommand {
     var quick = false
 
     @OptionGroup var source: SourceOptions
+    @OptionGroup var store: StoreOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
+        if let archive = try await store.archive(ifAt: source.from) { return try await verify(archive) }
         if let data = source.data { return try verify(try JournalReader(directory: data)) }
         if let from = source.from { return try verify(backup: from) }
         let report = try await source.cluster.withCluster { cluster in
@@ -282,6 +287,25 @@ struct JournalVerify: AsyncParsableCommand {
         }
         output.show(report, lines: report.lines)
         try report.check()
+    }
+
+    private func verify(_ archive: Archive) async throws {
+        let status = try await output.withBytesRead { try await archive.verify(progress: $0) }
+        guard status.problems.isEmpty else {
+            output.show(VerificationReport(path: archive.address, problems: status.problems), lines: status.problems)
+            return try archive.requireSound(status.problems)
+        }
+        let scratch = try DurableFile.makeTemporaryFolder("holdfast-verify", otherwise: "Set TMPDIR to another one.")
+        defer { scratch.delete() }
+        let journal = try await output.withBytesRead {
+            try await archive.writeJournal(in: scratch.path + "/archive", progress: $0)
+        }
+        let reader = try JournalReader(file: journal.path)
+        defer { reader.close() }
+        let found = try output.verify(reader)
+        let sound = "sound: \(counted(status.objects, "object")); the newest moment has \(found.text)"
+        output.show(VerificationReport(found, path: archive.address), lines: found.isSound ? [sound] : found.problems)
+        try archive.requireSound(found.problems)
     }
 
     private func verify(backup path: String) throws {
@@ -315,13 +339,15 @@ struct JournalVerify: AsyncParsableCommand {
 
 struct VerificationReport: Encodable {
     var path: String
-    var sound: Bool
-    var entries: Int64
-    var shards: Int
-    var entities: Int64
+    var sound = false
+    var entries: Int64 = 0
+    var shards = 0
+    var entities: Int64 = 0
     /// How many of them were rebuilt from their events.
-    var replayed: Int64
+    var replayed: Int64 = 0
     var problems: [String]
+
+    init(path: String, problems: [String]) { (self.path, self.problems) = (path, problems) }
 
     init(_ found: Verification, path: String) {
         self.path = path

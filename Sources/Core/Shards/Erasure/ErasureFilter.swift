@@ -1,0 +1,91 @@
+package import HoldfastEntities
+import HoldfastJSON
+package import HoldfastPrimitives
+
+/// Removes entities from any part of a shard's log, given their erasures. Unlike `LogEraser` it needs no other part.
+package struct ErasureFilter: Sendable {
+    /// The newest erasure of each entity, by its hash, and the entry before which it applies.
+    private var erasures: [UInt64: (erasure: Erasure, before: LogIndex)] = [:]
+    /// More than one only if a recovery has lost the shard's first erasure. The log's own comes first.
+    private var peppers: [UniqueID] = []
+    /// The entries that the erasures list.
+    private var listed: Set<LogIndex> = []
+
+    package init() {}
+
+    /// - Parameter index: the erasure's entry. Later entries belong to a new entity of that id.
+    package mutating func add(_ erasure: Erasure, before index: LogIndex) {
+        if !peppers.contains(erasure.pepper) { peppers.append(erasure.pepper) }
+        if index >= erasures[erasure.entity]?.before ?? .zero { erasures[erasure.entity] = (erasure, index) }
+        listed.formUnion(erasure.indexes)
+    }
+
+    private func isErased(_ entity: UnsafeRawBufferPointer, at index: LogIndex) -> Bool {
+        !entity.isEmpty && peppers.contains { index < erasures[Erasure.hash(entity, $0)]?.before ?? .zero }
+    }
+
+    /// Overwrites the entry if its entity is erased. Its checksum stays valid.
+    /// - Returns: whether it has changed.
+    package func apply(to entry: inout Entry) -> Bool {
+        let index = entry.index
+        guard entry.type == .record, !peppers.isEmpty,
+            entry.payload.withUnsafeBytes({ BorrowedRecord($0).map { isErased($0.entity, at: index) } }) == true,
+            let blank = BlankRecord.payload(erasing: entry.payload)
+        else { return false }
+        entry.payload = blank
+        return true
+    }
+
+    /// Removes the states, keys, timers, messages and answers of erased entities from a complete checkpoint.
+    /// - Returns: whether it has changed.
+    package func apply(to state: inout ShardCheckpoint) throws(MalformedBytes) -> Bool {
+        let index = state.index
+        var hasChanged = try state.remove { entity in entity.withUnsafeBytes { isErased($0, at: index) } }
+        for session in state.sessions.indices {
+            for (offset, old) in state.sessions[session].replies.enumerated() where listed.contains(old.reply.index) {
+                state.sessions[session].replies[offset].reply.blank()
+                hasChanged = hasChanged || state.sessions[session].replies[offset] != old
+            }
+        }
+        return hasChanged
+    }
+
+    /// Records for the erasures after `end`, to append to a log that ends there. Without them, a replica would consider
+    /// erased entries a gap.
+    /// - Parameter last: the payload of the log's last record, whose time they get.
+    package func records(after end: LogIndex, following last: [UInt8]?) -> [[UInt8]] {
+        let later = erasures.values.filter { $0.before > end && $0.erasure.pepper == peppers.first }
+        let actions = later.sorted { ($0.before, $0.erasure.entity) < ($1.before, $1.erasure.entity) }.flatMap {
+            var erasure = $0.erasure
+            erasure.entries = Erasure.differences(erasure.indexes.filter { $0 <= end })
+            erasure.first = erasure.first.map { min($0, end.next.rawValue) }
+            return erasure.takeExcessKeys() + [Action.erase(erasure)]
+        }
+        let blank = last.flatMap { BlankRecord($0) ?? BlankRecord.payload(erasing: $0).flatMap { BlankRecord($0) } }
+        return actions.compactMap { action in
+            guard let json = try? Action.json(of: [action]) else { return nil }
+            let details = EntryRecord.Details(
+                age: blank?.age ?? .zero, version: blank?.version ?? 1, salt: .random(), actions: json)
+            return EntryRecord(at: blank?.recordedAt ?? .zero, details: details).encoded()
+        }
+    }
+}
+
+extension ShardCheckpoint {
+    /// Removes entities from a complete checkpoint, with their keys, timers and messages.
+    /// - Returns: whether it had any of them.
+    mutating func remove(where isRemoved: ([UInt8]) -> Bool) throws(MalformedBytes) -> Bool {
+        var rest = try ShardMeta(json: meta)
+        func count() -> Int { entities.count + keys.count + work.count + rest.work.items.count + rest.quarantines.count }
+        let before = count()
+        entities.removeAll { isRemoved($0.entity) }
+        keys.removeAll { isRemoved($0.entity) }
+        work.removeAll { isRemoved(Array($0.entity.utf8)) }
+        rest.work.items.removeAll { isRemoved(Array($0.entity.utf8)) }
+        if rest.work.rows != nil { rest.work.rows = work.count }
+        rest.quarantines = rest.quarantines.filter { !isRemoved($0) }
+        guard count() < before else { return false }
+        meta = rest.json()
+        return true
+    }
+}

@@ -1,0 +1,118 @@
+import HoldfastJSON
+import HoldfastOperations
+package import HoldfastPrimitives
+
+/// A cluster's archive in a store: all its entries, and snapshots of trimmed shards.
+///
+/// Objects never change, and one is deleted only after another with all its content is stored, or by pruning. So an
+/// archiver may stop at any step, two may write at once, and readers need no lock.
+package struct Archive: Sendable {
+    let store: any ObjectStore
+    package let cluster: UniqueID
+    let id: UniqueID
+
+    /// `archive.json`, the first object.
+    private struct Identity: Codable {
+        var format = Self.newestFormat
+        var cluster: String
+        var archive: String
+
+        static let name = "archive.json"
+        static let newestFormat: Int64 = 1
+    }
+
+    /// How often a reader lists the objects before it takes one for lost. Another may have replaced it meanwhile.
+    static let listingsMax = 4
+
+    package var address: String { store.address }
+
+    /// Whether a folder with these entries holds an archive, or what is left of one.
+    package static func isArchive(folderWith entries: [String]) -> Bool {
+        entries.contains(Identity.name) || (entries.contains(LogName.folder) && entries.contains(SnapshotName.folder))
+    }
+
+    /// - Throws: `not-found` if the store has no archive.
+    package static func open(_ store: any ObjectStore) async throws -> Archive {
+        guard let archive = try await find(in: store) else {
+            throw OperationFailure.noSuchThing(
+                "there is no archive in \(store.address). Check the address; `holdfast archive run` makes one.")
+        }
+        return archive
+    }
+
+    static func find(in store: any ObjectStore) async throws -> Archive? {
+        guard let bytes = try await store.get(Identity.name) else {
+            if try await store.list(SnapshotName.folder + "/", after: nil, limit: 1).isEmpty { return nil }
+            throw damaged(store.address, "\(Identity.name) is missing")
+        }
+        // The format first: a newer archive may have other fields.
+        if let format = try? JSONValue.parse(bytes)["format"]?.integer, format > Identity.newestFormat {
+            throw OperationFailure.newerVersion(store.address, "format \(format)", supported: Int(Identity.newestFormat))
+        }
+        guard let found = try? JSON.decode(Identity.self, from: bytes), found.format == Identity.newestFormat,
+            let cluster = UniqueID(found.cluster), let id = UniqueID(found.archive)
+        else { throw damaged(store.address, "\(Identity.name) is cut short or altered") }
+        return Archive(store: store, cluster: cluster, id: id)
+    }
+
+    /// - Returns: the archive that the store has afterwards, which another archiver may have created.
+    static func create(in store: any ObjectStore, for cluster: UniqueID) async throws -> Archive {
+        let identity = Identity(cluster: cluster.description, archive: UniqueID.random().description)
+        let bytes = try JSON.encode(identity) + [UInt8(ascii: "\n")]
+        do { try await store.put(Identity.name, bytes: bytes) } catch {
+            guard error.code == "object-exists" else { throw error }
+        }
+        return try await open(store)
+    }
+
+    private static func damaged(_ address: String, _ problem: String) -> OperationFailure {
+        .corrupt("the archive in \(address) is damaged: \(problem).")
+    }
+
+    func damaged(_ problem: String) -> OperationFailure { Self.damaged(address, problem) }
+
+    // MARK: Objects
+
+    /// The objects of a folder, with their sizes. Those with other names are not the archive's.
+    func names<Name: ObjectName>(_: Name.Type) async throws -> [Name: Int64] {
+        var found: [Name: Int64] = [:]
+        for object in try await store.list(Name.folder + "/") {
+            if let name = Name(object.name) { found[name] = object.bytes }
+        }
+        return found
+    }
+
+    /// Nil if there is no such object.
+    func bytes(of name: some ObjectName, hash: UInt64) async throws -> [UInt8]? {
+        guard let bytes = try await store.get(name.text) else { return nil }
+        guard Checksum.xxh64(bytes) == hash else { throw damaged("\(name.text) is cut short or altered") }
+        return bytes
+    }
+
+    /// Nil if there is no such object.
+    func read(_ name: some PieceName) async throws -> Piece? {
+        guard let bytes = try await bytes(of: name, hash: name.hash) else { return nil }
+        do { return try Piece(encoded: bytes, of: id) } catch { throw damaged("\(name.text): \(error.reason)") }
+    }
+
+    /// Stores a piece under a new name, without the erased entities.
+    func put<Name: PieceName>(_ piece: Piece, as draft: Name, without erasures: ArchivedErasures) async throws {
+        var (piece, name) = (piece, draft)
+        try piece.apply(erasures.filters(for: name.history))
+        let bytes = piece.encoded(for: id)
+        (name.erasures, name.hash) = (erasures.count, Checksum.xxh64(bytes))
+        try await store.put(name.text, bytes: bytes)
+    }
+
+    /// Stores an object whose name says everything.
+    func mark(_ name: some ObjectName) async throws { try await store.put(name.text, bytes: [UInt8(ascii: "\n")]) }
+
+    func delete(_ names: some Sequence<some ObjectName>) async throws {
+        for name in names { try await store.delete(name.text) }
+    }
+}
+
+extension Error {
+    /// Whether it reports damage, which another attempt does not cure.
+    var isDamage: Bool { (self as? OperationFailure)?.code == "corrupt" }
+}

@@ -1,0 +1,184 @@
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastJournal
+import HoldfastPrimitives
+import HoldfastRaft
+import HoldfastShards
+
+/// The content of an object of the log, or of a part of a snapshot.
+struct Piece: Sendable {
+    /// In the log, one for each group of the cluster, even without entries. So the newest piece says where all end.
+    var runs: [Run] = []
+    /// The newest moment that can be restored with this piece and those before it.
+    var moment: RestorableMoment?
+
+    /// About the size of its entries and checkpoints.
+    var bytes: Int { runs.reduce(0) { $0 + $1.bytes } }
+}
+
+/// Where all logs ended at about one time.
+///
+/// The ends are read one after the other, without pausing commands, so they may include the receipt of a message and not
+/// its sending. But the archive then also has what each shard had committed once all were read, which includes that.
+struct RestorableMoment: Hashable, Sendable {
+    /// Every command that was answered before it is within `ends`.
+    var time: WallTime
+    var ends: [GroupID: LogIndex]
+}
+
+/// An entry's place in its log.
+struct LogPlace: Hashable, Sendable {
+    var index = LogIndex.zero
+    /// Zero if the entry is trimmed, as nodes do not tell its term.
+    var term = Term.zero
+    var checksum: UInt64 = 0
+}
+
+/// Consecutive entries of one group.
+struct Run: Sendable {
+    var group: GroupID
+    /// `KIND/NUMBER`, or `directory`.
+    var name: String
+    /// Of the entry before the first.
+    var start = LogPlace()
+    private(set) var entries: [Entry] = []
+    /// In a snapshot, with the first run of a trimmed log. It may be of an entry in a later run.
+    var checkpoint: WholeCheckpoint?
+    var bytes = 0
+
+    init(_ group: GroupID, name: String, after start: LogPlace) {
+        (self.group, self.name, self.start) = (group, name, start)
+    }
+
+    var end: LogPlace { entries.last.map { LogPlace(index: $0.index, term: $0.term, checksum: $0.checksum) } ?? start }
+
+    /// - Returns: false, and adds nothing, unless the entry follows the last one by index, term and checksum.
+    mutating func append(_ entry: Entry) -> Bool {
+        let end = end
+        guard entry.index == end.index.next, entry.term >= end.term, entry.follows(end.checksum) else { return false }
+        entries.append(entry)
+        bytes += entry.payload.count + 21
+        return true
+    }
+
+    /// The part that follows a log which ends at `place`; nil if there is a gap, or the two differ.
+    ///
+    /// Runs overlap if an archiver was stopped before it deleted merged pieces, or two have written at once.
+    func following(_ place: LogPlace) -> Run? {
+        guard start.index <= place.index else { return nil }
+        guard end.index >= place.index else { return Run(group, name: name, after: place) }
+        let known = place.index - start.index
+        guard (known == 0 ? start.checksum : entries[known - 1].checksum) == place.checksum else { return nil }
+        var rest = self
+        rest.start = place
+        rest.entries.removeFirst(known)
+        return rest
+    }
+
+    mutating func removeEntries(after index: LogIndex) { entries.removeAll { $0.index > index } }
+
+    /// - Returns: whether anything has changed.
+    mutating func apply(_ filter: ErasureFilter) throws(MalformedBytes) -> Bool {
+        var hasChanged = false
+        for offset in entries.indices where filter.apply(to: &entries[offset]) { hasChanged = true }
+        if var changed = checkpoint, try filter.apply(to: &changed.state) { (checkpoint, hasChanged) = (changed, true) }
+        return hasChanged
+    }
+
+    /// The group in a journal that no node will run.
+    var descriptor: GroupDescriptor {
+        let shard = group == .directory ? nil : ShardID(name)
+        return GroupDescriptor(
+            group: group, kind: shard?.kind ?? "", number: shard?.number ?? 0,
+            configuration: Configuration(voters: [NodeID(1)]))
+    }
+}
+
+/// See `docs/reference/archive-format.md`.
+extension Piece {
+    private static let signature = Array("HFPIECE1".utf8)
+
+    /// Different at each call, so that a piece that replaces another never has its name.
+    func encoded(for archive: UniqueID) -> [UInt8] {
+        var writer = ByteWriter(reserving: bytes + 4_096)
+        writer.append(raw: Self.signature)
+        writer.write(archive)
+        writer.write(UInt64.random(in: .min ... .max))
+        writer.write(moment != nil)
+        if let moment {
+            writer.write(moment.time.milliseconds)
+            writer.write(UInt32(moment.ends.count))
+            for (group, index) in moment.ends.sorted(by: { $0.key < $1.key }) {
+                writer.write(group.rawValue)
+                writer.write(index.rawValue)
+            }
+        }
+        writer.write(UInt32(runs.count))
+        for run in runs { run.write(to: &writer) }
+        return writer.bytes
+    }
+
+    /// Verifies the chain of checksums within each run.
+    init(encoded bytes: [UInt8], of archive: UniqueID) throws(MalformedBytes) {
+        var reader = ByteReader(bytes)
+        guard try reader.readBytes(Self.signature.count) == Self.signature, try reader.readUniqueID() == archive else {
+            throw MalformedBytes("it is not a piece of this archive")
+        }
+        _ = try reader.read(UInt64.self)
+        if try reader.readBool() {
+            var found = RestorableMoment(time: WallTime(milliseconds: try reader.read()), ends: [:])
+            for _ in 0..<(try reader.read(UInt32.self)) {
+                let group = GroupID(try reader.read())
+                found.ends[group] = LogIndex(try reader.read())
+            }
+            moment = found
+        }
+        for _ in 0..<(try reader.read(UInt32.self)) { runs.append(try Run(from: &reader)) }
+        try reader.finish()
+    }
+}
+
+extension Run {
+    fileprivate func write(to writer: inout ByteWriter) {
+        writer.write(group.rawValue)
+        writer.writeShort(name)
+        for number in [start.index.rawValue, start.term.rawValue, start.checksum] { writer.write(number) }
+        writer.write(checkpoint != nil)
+        if let checkpoint {
+            writer.writeLong(checkpoint.point.configuration.encoded())
+            let state = checkpoint.state.encoded()
+            writer.write(UInt64(state.count))
+            writer.append(raw: state)
+        }
+        writer.write(UInt32(entries.count))
+        for entry in entries {
+            writer.write(entry.term.rawValue)
+            writer.write(entry.type.rawValue)
+            writer.write(entry.checksum)
+            writer.writeLong(entry.payload)
+        }
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
+        self.init(
+            GroupID(try reader.read()), name: try reader.readShortString(),
+            after: LogPlace(
+                index: LogIndex(try reader.read()), term: Term(try reader.read()), checksum: try reader.read()))
+        guard group == .directory || ShardID(name) != nil, start.index.rawValue < Int64.max / 2 else {
+            throw MalformedBytes("entry \(start.index) of “\(name)” is not in a shard")
+        }
+        if try reader.readBool() {
+            let members = try Configuration(decoding: try reader.readLong(limit: .max))
+            let state = try ShardCheckpoint(encoded: try reader.readBytes(Int(clamping: try reader.read(UInt64.self))))
+            let point = SnapshotPoint(
+                index: state.index, term: state.term, checksum: state.checksum, configuration: members)
+            checkpoint = WholeCheckpoint(point: point, state: state)
+        }
+        for _ in 0..<(try reader.read(UInt32.self)) {
+            let (term, type, index) = (Term(try reader.read()), EntryType(rawValue: try reader.read()), end.index.next)
+            let (checksum, payload) = (try reader.read(UInt64.self), try reader.readLong(limit: .max))
+            guard let type, append(Entry(term: term, index: index, type: type, payload: payload, checksum: checksum))
+            else { throw MalformedBytes("entry \(index) of \(name) does not match its checksum") }
+        }
+    }
+}

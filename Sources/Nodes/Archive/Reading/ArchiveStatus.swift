@@ -1,0 +1,95 @@
+package import HoldfastOperations
+import HoldfastPrimitives
+
+/// What an archive covers, according to the names of its objects.
+package struct ArchiveStatus: Encodable, Sendable {
+    /// Moments that can be restored, in ISO 8601.
+    package struct Moments: Encodable, Sendable {
+        /// Nil from the cluster's beginning.
+        package var from: String?
+        package var through: String
+    }
+
+    package var cluster: String
+    /// Of all histories together; both nil before the first copy is complete.
+    package var from, through: String?
+    /// Oldest first.
+    package var histories: [Moments]
+    package var objects: Int
+    package var bytes: Int64
+    package var erasures: Int
+    /// Erasures whose entities may still be in stored objects. No restore or fetch has them.
+    package var pendingErasures: UInt64
+    /// Objects that are missing, and after `verify` those that are damaged.
+    package var problems: [String]
+}
+
+extension Archive {
+    package func status() async throws -> ArchiveStatus {
+        var status = try await status(of: try await Contents(of: self))
+        // A listing can miss both an object and its replacement.
+        for _ in 1..<Self.listingsMax where !status.problems.isEmpty {
+            status = try await self.status(of: try await Contents(of: self))
+        }
+        return status
+    }
+
+    private func status(of contents: Contents) async throws -> ArchiveStatus {
+        var problems: [String] = []
+        var erasures = ArchivedErasures()
+        do { erasures = try await self.erasures(for: contents) } catch  where error.isDamage {
+            problems.append(problem(in: error))
+        }
+        for history in contents.histories {
+            if history.first == nil { problems.append("the first of \(SnapshotName.folder)/\(history.id)-… is missing") }
+            for snapshot in history.snapshots where contents.parts(of: snapshot) == nil {
+                problems.append("one of \(PartName.folder)/\(history.id)-\(snapshot.id)-… is missing")
+            }
+            if let round = history.snapshots.first.flatMap(history.missingRound) {
+                problems.append("the piece of \(LogName.folder)/\(history.id)-… with round \(round) is missing")
+            }
+        }
+        let search = try await lastSearch()
+        let pieces: [any PieceName] = Array(contents.log.keys) + Array(contents.parts.keys)
+        let applied = pieces.map { name in
+            max(name.erasures, search.flatMap { $0.clean.contains(name.text) ? $0.name.erasures : nil } ?? 0)
+        }
+        let histories = contents.histories.compactMap(\.moments).map {
+            ArchiveStatus.Moments(from: $0.lowerBound == .zero ? nil : $0.lowerBound.text, through: $0.upperBound.text)
+        }
+        let all = try await store.list("")
+        return ArchiveStatus(
+            cluster: cluster.description, from: histories.first?.from, through: histories.last?.through,
+            histories: histories, objects: all.count, bytes: all.reduce(0) { $0 &+ $1.bytes },
+            erasures: erasures.distinctCount,
+            pendingErasures: erasures.count - min(erasures.count, applied.min() ?? erasures.count), problems: problems)
+    }
+
+    /// Reads every object that a restore or fetch can need, and follows every log from its first entry to its last.
+    /// - Returns: the status, with the first problem of each snapshot and each log.
+    package func verify(progress: OperationProgress = { _, _ in }) async throws -> ArchiveStatus {
+        var status = try await status()
+        let contents = try await Contents(of: self)
+        var done: Int64 = 0
+        for history in contents.histories {
+            for snapshot in history.snapshots {
+                var reader = HistoryReader(self, contents, history, from: snapshot, without: ArchivedErasures())
+                do {
+                    // The log is read once, after the oldest snapshot.
+                    while reader.isInSnapshot || snapshot == history.snapshots.first, try await reader.next() != nil {
+                        progress(done + reader.bytesRead, status.bytes)
+                    }
+                } catch  where error.isDamage {
+                    if !status.problems.contains(problem(in: error)) { status.problems.append(problem(in: error)) }
+                }
+                done += reader.bytesRead
+            }
+        }
+        return status
+    }
+
+    /// The message of `damaged` without its beginning and full stop.
+    func problem(in error: any Error) -> String {
+        String(OperationFailure.describing(error).message.dropFirst(damaged("").message.count - 1).dropLast())
+    }
+}

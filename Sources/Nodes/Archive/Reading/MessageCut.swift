@@ -1,0 +1,120 @@
+import HoldfastEntities
+import HoldfastJournal
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastShards
+
+/// Chooses where the logs of a journal end, so that no message between entities is lost or doubled.
+///
+/// Ends that were read one after the other, or chosen by different clocks, can fall on both sides of a message. So they
+/// move forward, as little as possible, until two rules hold:
+/// - A message that is received is also sent.
+/// - A message that its sender would not send again is received. That includes those of a sender that was erased later.
+struct MessageCut {
+    private struct Log {
+        var shard: ShardID?
+        /// The checkpoint with which a trimmed log begins.
+        var base: LogIndex
+        var end: LogIndex
+        var last: LogIndex
+    }
+
+    private struct Delivery {
+        var sender: GroupID
+        var number: UInt64
+        /// The receiver's entry.
+        var index: LogIndex
+    }
+
+    private let reader: JournalReader
+    private var logs: [GroupID: Log] = [:]
+    /// The sending shard of each channel's client id.
+    private var senders: [UInt64: GroupID] = [:]
+    /// As of each shard's end, and as of its last entry.
+    private var sent: [GroupID: SentMessages] = [:]
+    private var sentAtLast: [GroupID: SentMessages] = [:]
+    /// For each sender, the highest number that is received within the ends.
+    private var received: [GroupID: UInt64] = [:]
+    /// For each receiver, the deliveries after its end, in order.
+    private var later: [GroupID: ArraySlice<Delivery>] = [:]
+
+    init(_ reader: JournalReader) { self.reader = reader }
+
+    var ends: [GroupID: LogIndex] { logs.mapValues(\.end) }
+
+    mutating func add(_ group: GroupID, name: String, base: LogIndex, end: LogIndex, last: LogIndex) {
+        logs[group] = Log(shard: group == .directory ? nil : ShardID(name), base: base, end: end, last: last)
+    }
+
+    mutating func completeMessages() throws {
+        let shards = logs.compactMapValues(\.shard)
+        guard shards.keys.contains(where: { logs[$0]?.end != logs[$0]?.last }) else { return }
+        for kind in Set(shards.values.map(\.kind)) {
+            for (group, shard) in shards {
+                for client in SentMessages.clients(of: shard, to: kind) { senders[client] = group }
+            }
+        }
+        for group in shards.keys { try survey(group) }
+        var hasMoved = true
+        while hasMoved {
+            hasMoved = false
+            for group in shards.keys where try moveEnd(of: group) { hasMoved = true }
+        }
+    }
+
+    private mutating func survey(_ group: GroupID) throws {
+        guard let log = logs[group] else { return }
+        let checkpoint = log.base > .zero ? try reader.checkpoint(of: group)?.state : nil
+        for session in checkpoint?.sessions ?? [] where session.opened == SessionRequest.channelEpoch {
+            if let sender = senders[session.client], let number = session.replies.last?.number {
+                received[sender] = max(received[sender] ?? 0, number)
+            }
+        }
+        var messages = try SentMessages(after: checkpoint)
+        sent[group] = messages
+        var next = log.base.next
+        while case let entries = try read(group, from: next, through: log.last), let last = entries.last {
+            for entry in entries {
+                messages.follow(entry)
+                if entry.index == log.end { sent[group] = messages }
+                guard let (client, number) = SentMessages.received(by: entry), let sender = senders[client] else {
+                    continue
+                }
+                if entry.index <= log.end {
+                    received[sender] = max(received[sender] ?? 0, number)
+                } else {
+                    later[group, default: []].append(Delivery(sender: sender, number: number, index: entry.index))
+                }
+            }
+            next = last.index.next
+        }
+        sentAtLast[group] = messages
+    }
+
+    /// - Returns: whether it had to move.
+    private mutating func moveEnd(of group: GroupID) throws -> Bool {
+        guard let log = logs[group], var messages = sent[group] else { return false }
+        let needed = later[group]?.last { sent[$0.sender]?.hasCompleted($0.number) == true }?.index ?? .zero
+        // A recovery may have lost the sending for good.
+        let number = received[group].flatMap { sentAtLast[group]?.hasSent($0) == true ? $0 : nil }
+        var end = log.end
+        func isShort() -> Bool { end < needed || number.map(messages.hasSent) == false }
+        while isShort(), case let entries = try read(group, from: end.next, through: log.last), !entries.isEmpty {
+            for entry in entries where isShort() {
+                messages.follow(entry)
+                end = entry.index
+            }
+        }
+        while let delivery = later[group]?.first, delivery.index <= end {
+            received[delivery.sender] = max(received[delivery.sender] ?? 0, delivery.number)
+            later[group]?.removeFirst()
+        }
+        sent[group] = messages
+        logs[group]?.end = end
+        return end > log.end
+    }
+
+    private func read(_ group: GroupID, from first: LogIndex, through last: LogIndex) throws -> [Entry] {
+        first > last ? [] : try reader.entries(group, from: first, through: last, bytesMax: 1 << 20).entries
+    }
+}

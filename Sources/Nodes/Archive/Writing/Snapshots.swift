@@ -1,0 +1,142 @@
+import HoldfastEntities
+import HoldfastJournal
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
+import Logging
+
+/// Snapshots copy what the nodes have of each shard: its checkpoint if it is trimmed, and the entries that are kept.
+extension Archiver {
+    private struct Copy {
+        var name: SnapshotName
+        var ends: [GroupID: LogPlace] = [:]
+        var sources: [GroupID: NodeID] = [:]
+        var hasCheckpoints = false
+    }
+
+    /// Stores a history's first snapshot. It is empty for shards that are not trimmed: their log begins with entry 1.
+    func beginHistory(in archive: Archive, after earlier: History?) async throws -> Head {
+        let id = uniqueTime(after: earlier?.id ?? 0)
+        let logs = try await ClusterLogs(of: cluster)
+        var copy = try await TrimmingPause.of(cluster, logs.status) { @Sendable in
+            var logs = logs
+            return try await self.copy(&logs, through: Head(history: id, ends: [:]), to: archive)
+        }
+        if copy.hasCheckpoints {
+            copy.name.from = .now
+            // Their entries may be trimmed, and an earlier history may have their entities.
+            try await add(try await erasures(of: logs.status, history: id), to: archive)
+        }
+        try await archive.mark(copy.name)
+        return Head(history: id, ends: copy.ends)
+    }
+
+    private func erasures(of status: ClusterStatus, history: UInt64) async throws -> [ArchivedErasure] {
+        try await cluster.erasures().shards.flatMap { shard -> [ArchivedErasure] in
+            guard let group = status.shards.first(where: { $0.shard == shard.shard })?.group else { return [] }
+            return shard.erased.compactMap { erased in
+                guard let index = erased.index, let entity = UInt64(erased.entity, radix: 16) else { return nil }
+                let erasure = Erasure(
+                    entity: entity, pepper: shard.pepper, revision: erased.revision, entries: [],
+                    keys: erased.keys.compactMap { UInt64($0, radix: 16) }, first: index.rawValue)
+                return ArchivedErasure(history: history, group: group, index: index, erasure: erasure)
+            }
+        }
+    }
+
+    /// Takes a snapshot once the log since the last one is as large as that, so a restore reads about twice its result
+    /// at most. While no shard is trimmed, a restore needs the whole log, and there is nothing to gain.
+    func takeSnapshotIfDue(in archive: Archive, _ contents: Contents) async throws {
+        guard let head, let history = contents.histories.last, history.id == head.history,
+            let last = history.snapshots.last
+        else { return }
+        let since = contents.log.filter { $0.key.history == history.id && $0.key.lastRound > last.round }
+        let size = contents.parts(of: last)?.reduce(0) { $0 &+ (contents.parts[$1] ?? 0) } ?? 0
+        // Only what comes before a snapshot can be pruned.
+        let isOld = settings.prunes && settings.reach.map { WallTime(of: last.id).adding($0) < .now } == true
+        guard since.values.reduce(0, &+) >= (isOld ? 1 : max(size, Int64(settings.pieceBytes))) else { return }
+        var logs = try await ClusterLogs(of: cluster)
+        for shard in logs.shards where try await logs.longestReplica(of: shard).first > LogIndex(1) {
+            return try await takeSnapshot(in: archive, after: last)
+        }
+    }
+
+    func takeSnapshot(in archive: Archive, after earlier: SnapshotName) async throws {
+        guard let before = head else { return }
+        let logs = try await ClusterLogs(of: cluster)
+        try await TrimmingPause.of(cluster, logs.status) { @Sendable in
+            var logs = logs
+            var copy = try await self.copy(&logs, through: before, after: earlier.id, to: archive)
+            do {
+                copy.name.from = try await self.moment(including: copy, logs)
+            } catch {
+                try? await self.discardParts(of: copy.name, in: archive)
+                throw error
+            }
+            try await archive.mark(copy.name)
+        }
+    }
+
+    /// Brings the log up to a snapshot's ends, and checks that no recovery has replaced those meanwhile.
+    private func moment(including copy: Copy, _ logs: ClusterLogs) async throws -> WallTime {
+        try await round()
+        guard let head, head.history == copy.name.history, let moment = head.moment else {
+            throw Failure(.unavailable, "the log did not reach the snapshot")
+        }
+        for shard in logs.status.shards {
+            guard let end = copy.ends[shard.group], let node = copy.sources[shard.group], end.index > .zero else {
+                continue
+            }
+            guard end.index <= moment.ends[shard.group] ?? .zero,
+                try await logs.checksum(of: shard, at: end.index, on: node) == end.checksum
+            else { throw Failure(.unavailable, "the log of \(shard.shard) did not reach the snapshot") }
+        }
+        return moment.time
+    }
+
+    /// Stores the parts of a snapshot, with each log at least up to where the archive's log ends.
+    private func copy(_ logs: inout ClusterLogs, through head: Head, after earlier: UInt64 = 0, to archive: Archive)
+        async throws -> Copy
+    {
+        var copy = Copy(
+            name: SnapshotName(
+                history: head.history, id: uniqueTime(after: earlier), round: head.round, from: .zero, parts: 0))
+        var piece = Piece()
+        do {
+            for shard in logs.status.shards {
+                let (node, first) = try await logs.longestReplica(of: shard)
+                var run = Run(shard.group, name: shard.shard, after: LogPlace())
+                // The entries come from the same node, and later: only there are those blank that it has erased.
+                if first > LogIndex(1) { run = try await logs.start(of: shard, on: node) }
+                if run.checkpoint != nil, shard.group != .directory { copy.hasCheckpoints = true }
+                let last = max(run.checkpoint?.point.index ?? .zero, head.ends[shard.group]?.index ?? .zero)
+                repeat {
+                    if run.end.index < last { try await logs.extend(&run, of: shard, through: last, from: node) }
+                    guard piece.bytes + run.bytes >= settings.pieceBytes else { continue }
+                    try await putPart(Piece(runs: piece.runs + [run]), of: &copy.name, to: archive)
+                    (piece, run) = (Piece(), Run(shard.group, name: shard.shard, after: run.end))
+                } while run.end.index < last
+                piece.runs.append(run)
+                (copy.ends[shard.group], copy.sources[shard.group]) = (run.end, node)
+            }
+            try await putPart(piece, of: &copy.name, to: archive)
+        } catch {
+            try? await discardParts(of: copy.name, in: archive)
+            throw (error as? BrokenHistory).map { Failure(.unavailable, $0.reason) } ?? error
+        }
+        return copy
+    }
+
+    private func putPart(_ piece: Piece, of snapshot: inout SnapshotName, to archive: Archive) async throws {
+        let name = PartName(history: snapshot.history, snapshot: snapshot.id, number: snapshot.parts)
+        try await archive.put(piece, as: name, without: erasures)
+        snapshot.parts += 1
+    }
+
+    private func discardParts(of snapshot: SnapshotName, in archive: Archive) async throws {
+        try await archive.delete(try await archive.names(PartName.self).keys.filter { $0.snapshot == snapshot.id })
+    }
+}

@@ -1,0 +1,212 @@
+import ArgumentParser
+import Foundation
+import HoldfastArchive
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+import Logging
+
+struct ArchiveCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "archive",
+        abstract: "Copy a cluster's history continuously to a folder or to S3, and read it there.",
+        discussion: "`holdfast journal restore --from` and `holdfast journal verify --from` also take an archive.",
+        subcommands: [ArchiveRun.self, ArchiveStatusCommand.self, ArchiveFetch.self])
+}
+
+struct ArchiveRun: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run",
+        abstract: "Archive a running cluster until this command is ended.",
+        discussion: """
+            Every answered command is in the archive within 15 s, and none waits for it. One archiver runs at a time; \
+            others wait to take over. Nodes do the same with their setting `archive`.
+
+            From the first run on, nodes with --retain trim only what is archived, also while no archiver runs, until \
+            `holdfast archive stop`.
+            """)
+
+    @Option(help: .archive, completion: .directory)
+    var to: String
+
+    @Option(
+        help: ArgumentHelp("How far back restores must reach, as in 30d. Default: for ever.", valueName: "time"),
+        transform: duration)
+    var reach: Duration?
+
+    @Flag(help: "Delete what no restore within --reach needs. Those events are then gone for good.")
+    var prune = false
+
+    @Option(
+        help: ArgumentHelp("Remove erased entities from the stored objects within this time. Default: 24h.", valueName: "time"),
+        transform: duration)
+    var eraseWithin: Duration?
+
+    @OptionGroup var store: StoreOptions
+    @OptionGroup var cluster: ClusterOptions
+
+    @Sendable private static func duration(_ text: String) throws -> Duration {
+        guard let period = Period(text) else { throw ValidationError("it must be a time such as 90s, 10m, 24h or 30d.") }
+        return .seconds(period.seconds)
+    }
+
+    func run() async throws {
+        var chosen = ArchiveSettings(reach: reach, prunes: prune)
+        if let eraseWithin { chosen.eraseWithin = eraseWithin }
+        try chosen.check()
+        let (settings, location) = (chosen, try store.location(to))
+        let logger = Logger(label: "holdfast") { _ in LineLogHandler(program: .current) }
+        let archiving = Task { [cluster] in
+            try await cluster.withCluster { cluster in
+                let archiver = Archiver(of: cluster, to: try location.open(creating: true), settings: settings, logger: logger)
+                try await cluster.whileArchiving(to: location.address, logger: logger, isPermanent: Archiver.isPermanent) {
+                    try await archiver.run(lease: $0)
+                }
+            }
+        }
+        try await Interruption.run(exitCode: 0) {
+            do { try await archiving.value } catch  where archiving.isCancelled {}
+        } end: {
+            // Gives the lease back, so that another archiver takes over at once.
+            archiving.cancel()
+            _ = await archiving.result
+        }
+    }
+}
+
+struct ArchiveStatusCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Show which moments an archive can be restored to.",
+        discussion: """
+            It needs no cluster, and reads little more than the names of the objects. Exits with 74 if one is missing; \
+            `holdfast journal verify --from` also finds those that are altered.
+            """)
+
+    @Option(help: .archive, completion: .directory)
+    var from: String
+
+    @OptionGroup var store: StoreOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let archive = try await Archive.open(try store.location(from).open())
+        let status = try await archive.status()
+        let size = "\(grouped(status.bytes >> 10)) KiB"
+        var lines = ["\(from): cluster \(status.cluster), \(counted(status.objects, "object")), \(size)"]
+        for (offset, moments) in status.histories.enumerated() {
+            let title = status.histories.count == 1 ? "Restores" : "History \(offset + 1) restores"
+            lines.append("\(title) any moment from \(moments.from ?? "the cluster's beginning") to \(moments.through).")
+        }
+        if status.histories.isEmpty { lines.append("Nothing can be restored yet: the first copy is not complete.") }
+        if status.erasures > 0 {
+            let rest =
+                status.pendingErasures == 0
+                ? "no object has their entities"
+                : "objects may still have the entities of \(status.pendingErasures), but no restore or fetch does"
+            lines.append("\(counted(status.erasures, "erasure")): \(rest).")
+        }
+        output.show(status, lines: lines + status.problems)
+        try archive.requireSound(status.problems)
+    }
+}
+
+struct ArchiveFetch: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "fetch",
+        abstract: "Write an archive's events into one SQLite file.",
+        discussion: """
+            It needs no cluster. The file has a journal's views; `events` shows each event once, also those that the \
+            nodes have trimmed, and none of an erased entity. It has no states.
+            """)
+
+    @Option(help: .archive, completion: .directory)
+    var from: String
+
+    @Option(help: ArgumentHelp("The file to create; it must not exist.", valueName: "file"), completion: .file())
+    var to: String
+
+    @Option(help: ArgumentHelp("Only this kind.", valueName: "kind"))
+    var kind: String?
+
+    @Option(help: ArgumentHelp("Only entities with this id.", valueName: "id"))
+    var entity: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Only what was recorded then or later: 2026-03-01T12:00:00Z, or 10m for ten minutes ago.", valueName: "time"),
+        transform: { try PastMoment($0, now: Date()).time })
+    var since: WallTime?
+
+    @Option(
+        help: ArgumentHelp("Only what was recorded then or earlier.", valueName: "time"),
+        transform: { try PastMoment($0, now: Date()).time })
+    var until: WallTime?
+
+    @OptionGroup var store: StoreOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws {
+        if let since, let until, since > until { throw ValidationError("--since is later than --until.") }
+        if kind == "" || entity == "" { throw ValidationError("--kind or --entity is empty: leave it out to get all.") }
+    }
+
+    func run() async throws {
+        let archive = try await Archive.open(try store.location(from).open())
+        let target = try DurableFile.resolved(to)
+        guard Paths.status(of: target) == nil else { throw CommandFailure.usage("\(to) already exists: name a new file") }
+        let folder = try NewFolder(target, for: "fetch")
+        defer { folder.discard() }
+        let selection = FetchSelection(kind: kind, entity: entity, since: since, until: until)
+        do {
+            let fetched = try await output.withBytesRead {
+                try await archive.fetch(selection, into: folder.draft, progress: $0)
+            }
+            try DurableFile.renameWithoutReplacing(folder.draft + "/journal.db", to: target)
+            output.show(
+                fetched,
+                lines: ["\(to): \(counted(fetched.entries, "entry", "entries"))"] + fetched.notes
+                    + ["Read it with: sqlite3 \(to) 'SELECT * FROM events'"])
+        } catch {
+            throw folder.explaining(error)
+        }
+    }
+}
+
+extension ArgumentHelp {
+    fileprivate static var archive: ArgumentHelp {
+        ArgumentHelp("The archive: a folder, or s3://BUCKET/PREFIX.", valueName: "address")
+    }
+}
+
+extension StoreOptions {
+    /// The archive at an address that may also name a backup; nil if it does, or if there is no address.
+    func archive(ifAt address: String?) async throws -> Archive? {
+        if let address, address.contains("://") || Archive.isArchive(folderWith: Paths.entries(in: address)) {
+            return try await Archive.open(try location(address).open())
+        }
+        guard endpoint == nil, region == nil, credentialsFile == nil, !isPathStyle else {
+            throw CommandFailure.usage("the s3 options apply only to --from s3://BUCKET/PREFIX: leave them out")
+        }
+        return nil
+    }
+}
+
+extension Archive {
+    func requireSound(_ problems: [String]) throws(CommandFailure) {
+        guard !problems.isEmpty else { return }
+        throw .corrupt(
+            "the archive in \(address) is damaged: \(counted(problems.count, "problem")). A restore that needs what is "
+                + "damaged refuses. Put the objects back from a copy, or begin a new archive while the cluster runs.")
+    }
+}
+
+extension OutputOptions {
+    /// Shows how many bytes of an archive are read.
+    func withBytesRead<Value>(_ body: (@escaping OperationProgress) async throws -> Value) async rethrows -> Value {
+        let bar = ProgressBar("reading", .bytes, isQuiet: json)
+        defer { bar.end() }
+        return try await body(bar.show)
+    }
+}

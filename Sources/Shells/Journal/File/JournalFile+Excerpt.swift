@@ -1,0 +1,27 @@
+import HoldfastMigrations
+package import HoldfastPrimitives
+
+extension JournalFile {
+    /// Writes committed entries that need not follow each other, in one transaction, so that the views show them.
+    ///
+    /// The file is then only for SQLite's readers: no node can use a log with gaps.
+    /// - Parameter logs: of groups that the file has, each in ascending order, with verified checksums.
+    package func writeExcerpt(_ logs: [(group: GroupID, entries: [Entry])]) throws(JournalError) {
+        try requireHealthy()
+        try requireSpace()
+        try transaction { () throws(JournalError) in
+            try requireVersion(Migrations.newest)
+            for (id, entries) in logs {
+                let group = active(id)
+                guard let replica = group.replica, let first = entries.first, let last = entries.last else { continue }
+                for entry in entries {
+                    _ = try statements.insertEntry.add(entry, of: replica, at: nextPosition)
+                    nextPosition += 1
+                }
+                if group.commit == .zero { group.first = first.index }
+                group.commit = last.index
+                touch(group)
+            }
+        }
+    }
+}
