@@ -8,15 +8,18 @@ on:
 jobs:
   linux:
     runs-on: ubuntu-latest
-    container: swift:6.3-bookworm
+    container:
+      image: swift:6.3-bookworm
+      # Some tests mount small disks, or run in network namespaces of their own.
+      options: --privileged
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - run: tools/test
+      - run: .ci/run
 
   macos:
     runs-on: macos-15
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - run: tools/test
+      - run: .ci/run

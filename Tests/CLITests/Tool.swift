@@ -12,7 +12,7 @@ extension Trait where Self == ConditionTrait {
     /// Skips a test unless these programs are installed, and names the missing ones.
     static func needs(_ programs: String...) -> Self {
         let missing = programs.filter { installed($0) == nil }
-        return .enabled(if: missing.isEmpty, "needs \(missing.joined(separator: ", "))")
+        return .enabled(if: missing.isEmpty, "not installed: \(missing.joined(separator: ", "))")
     }
 }
 

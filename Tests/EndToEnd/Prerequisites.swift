@@ -13,10 +13,10 @@ extension Trait where Self == ConditionTrait {
     /// Skips a test unless these programs are installed, and names the missing ones.
     static func needs(_ programs: String...) -> Self {
         let missing = programs.filter { installed($0) == nil }
-        return .enabled(if: missing.isEmpty, "needs \(missing.joined(separator: ", "))")
+        return .enabled(if: missing.isEmpty, "not installed: \(missing.joined(separator: ", "))")
     }
 
-    static var needsBrowser: Self { .enabled(if: Browser.executable != nil, "needs chromium") }
+    static var needsBrowser: Self { .enabled(if: Browser.executable != nil, "not installed: chromium") }
 
     /// What runs and type-checks the printed clients.
     static var needsClientTools: Self { needs("python3", "mypy", "node", "tsc") }

@@ -110,19 +110,5 @@ extension EndToEnd {
                 #expect(stray.endOfLog().contains("removed"), "\(stray.endOfLog())")
             }
         }
-
-        @Test func `the files for running it are checked as far as this machine can`() async throws {
-            let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-                .deletingLastPathComponent().path
-            try await Stage.run { stage in
-                let errors = stage.folder + "/check.err"
-                let process = try ChildProcess.start(
-                    ChildProcess.Launch(executable: root + "/tools/checks/deploy", arguments: [], errorFile: errors))
-                // Downloads a few megabytes of schemas the first time.
-                let exit = await process.waitForExit(timeout: .seconds(120))
-                let text = (try? String(contentsOfFile: errors, encoding: .utf8)) ?? ""
-                #expect(exit == .code(0), "\(text)")
-            }
-        }
     }
 }

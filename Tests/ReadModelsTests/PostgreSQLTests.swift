@@ -32,7 +32,8 @@ extension PostgreSQLDatabase {
 }
 
 /// Read models in a PostgreSQL server, if one is installed: `apt-get install postgresql`.
-@Suite(.serialized, .timeLimit(.minutes(3)), .enabled(if: PostgreSQLServer.programs != nil, "needs PostgreSQL"))
+@Suite(
+    .serialized, .timeLimit(.minutes(3)), .enabled(if: PostgreSQLServer.programs != nil, "not installed: postgresql"))
 struct PostgreSQLTests {
     let folder: TestFolder
     let server: PostgreSQLServer

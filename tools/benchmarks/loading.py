@@ -2,6 +2,7 @@
 
 import json
 import time
+from functools import partial
 
 from report import Run
 from systems import KEYS, Holdfast, Sample
@@ -32,6 +33,6 @@ def loading(run: Run) -> None:
         with Holdfast(run, 3) as cluster:
             cluster.load(64, 1)
             cluster.measure(f"bench before {name}", 256)
-            run.measure(name, cluster, lambda: load(cluster, *forms[name]))
+            run.measure(name, cluster, partial(load, cluster, *forms[name]))
     for name in forms:
         run.ratio(f"loading {name} against bench", name, f"bench before {name}", "≥ 0.7")

@@ -4,6 +4,8 @@ import concurrent.futures
 import json
 import os
 import re
+import shutil
+import subprocess
 import time
 import uuid
 from statistics import median
@@ -193,9 +195,10 @@ def batches(run):
 def instructions(run):
     """The counts of tools/benchmarks/guard, which need no quiet machine."""
     guard = HERE / "guard"
-    if not (counts := re.findall(r"^(\w+): (\d+)", output_of(guard, timeout=None), re.M)):
+    subprocess.run([HERE.parent / "lib/install", "valgrind"], check=False)
+    if not shutil.which("valgrind"):
         return run.note("instructions", "skipped: counting them needs valgrind")
-    for work, count in counts:
+    for work, count in re.findall(r"^(\w+): (\d+)", output_of(guard, timeout=None), re.M):
         run.figure(f"instructions per {work}, 3 nodes", [int(count)], "≤ 60,000" if work == "increment" else "")
     built_in, made = map(int, re.findall(r": (\d+)", output_of(guard, "--macros", timeout=None)))
     run.figure("a counter made with `@Entity` against the built-in one: instructions", [made / built_in], "1")

@@ -25,6 +25,7 @@ case_a_wildcard_is_never_told() {
 }
 
 case_localhost_is_both_of_its_addresses() {
+    grep -q " lo$" /proc/net/if_inet6 2>/dev/null || skip "there is no IPv6"
     local port http host
     port=$(free_port)
     http=$(free_port)
@@ -32,7 +33,6 @@ case_localhost_is_both_of_its_addresses() {
     node=$!
     timeout 30 sh -c 'until grep -q ready ready; do sleep 0.1; done'
     for host in 127.0.0.1 localhost '[::1]'; do
-        [ "$host" != '[::1]' ] || [ -e /proc/net/if_inet6 ] || continue
         expect 0 0 holdfast counter get a --connect "$host:$port"
         expect 0 alive curl -sS "http://$host:$http/healthz"
     done
