@@ -1,4 +1,5 @@
 # A cluster that grows and shrinks while every node gets commands. Run by tools/system/edges.
+# shellcheck shell=bash
 
 # start_member NUMBER: its address for peers is in the file `members/NUMBER`, and its gateway in `open/NUMBER`.
 start_member() {
@@ -20,6 +21,7 @@ send_until_done() {
         for gateway in open/*; do
             round=$((round + 1))
             # The lock keeps a node from being removed between the look at its file and the last answer.
+            # shellcheck disable=SC2016 # The inner shell expands its arguments.
             flock sending sh -c '[ ! -e "$1" ] || curl -s -w "\n%{http_code}\n" -H "Idempotency-Key: $2" --json "{\"by\":1}" \
                 "http://$(cat "$1")/v1/entities/counter/c[1-20]/increment"' - "$gateway" "$round" | grep -E '^[0-9]{3}$' || true
         done
