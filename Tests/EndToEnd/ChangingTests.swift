@@ -16,7 +16,7 @@ extension EndToEnd {
             try EntityTester<BankAccount>.checkSchema()
         }
 
-        @Test func `what version 1 has stored is read in the form of today`() throws {
+        @Test func `data that version 1 stored is read in the current form`() throws {
             let account = try EntityTester<BankAccount>(
                 stored: [
                     #"{"deposited":{"cents":500}}"#, #"{"withdrawn":{"cents":120}}"#,
