@@ -86,12 +86,15 @@ import Testing
     {
         try send("sold")
         var request = ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, topic: try erasure())
-        request.expectedRevision = 1
+        guard case .operation(.erase(var conditional)) = request.content else { throw LoneNode.Unanswered() }
+        conditional.expectedRevision = 1
+        request.content = .operation(.erase(conditional))
         try send("sold")
         guard case .failed(let failure) = try answer(.shard(request)) else { throw LoneNode.Unanswered() }
         #expect(failure.outcome == .invalid && failure.failure.code == .revisionMismatch)
 
-        request.expectedRevision = 2
+        conditional.expectedRevision = 2
+        request.content = .operation(.erase(conditional))
         let first = try answer(.shard(request))
         guard case .document(let receipt) = first else { throw LoneNode.Unanswered() }
         #expect(try JSON.decode(ErasureReceipt.self, from: receipt).revision == 3)

@@ -19,9 +19,9 @@ struct FailureDetectionTests {
     @Test func `a restarted peer must report its kinds again`() {
         let peer = PeerState()
         _ = peer.connected(startCounter: 1, version: 3)
-        peer.runs(["counter", "order", "order:3"])
+        peer.runs(ProgramReport(kinds: [.init(name: "counter", version: 1), .init(name: "order", version: 3)]))
         #expect(!peer.connected(startCounter: 1, version: 3))
-        #expect(peer.kinds == ["counter", "order"] && peer.versions == ["order": 3])
+        #expect(peer.kinds == ["counter", "order"] && peer.versions == ["counter": 1, "order": 3])
         #expect(peer.connected(startCounter: 2, version: 3) && peer.kinds == nil)
     }
 

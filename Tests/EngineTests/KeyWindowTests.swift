@@ -17,9 +17,9 @@ import Testing
     }
 
     private func question(seconds: Int64? = nil, keepsLonger: Bool = false) throws -> Request {
-        var question = ShardQuestion(kind: Counter.kind, shard: 0, topic: .code)
-        question.keyWindow = try seconds.map { try KeyWindowChange(seconds: $0, keepsLonger: keepsLonger) }
-        return .shard(question)
+        let change = try seconds.map { try KeyWindowChange(seconds: $0, keepsLonger: keepsLonger) }
+        return .shard(
+            ShardQuestion(kind: Counter.kind, shard: 0, change.map { .operation(.setKeyWindow($0)) } ?? .read(.status)))
     }
 
     private func keys(on node: LoneNode) throws -> ShardKeys? {
@@ -104,7 +104,7 @@ import Testing
         settings.formats = FormatVersion.oldest...FormatVersion.third
         settings.shard.keysRememberedFor = .seconds(86_400)
         let node = try LoneNode(settings: settings)
-        #expect(failure(try question(seconds: 90_000), on: node)?.failure == .keyWindowNeedsFinalize)
+        #expect(failure(try question(seconds: 90_000), on: node)?.failure == .needsFinalize(KeyWindowChange.feature))
         #expect(try keys(on: node) == ShardKeys(window: .seconds(600), count: 0, max: 1_000_000))
         #expect(try question(seconds: 1).spoken(in: 3) == nil)
     }

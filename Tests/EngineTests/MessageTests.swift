@@ -124,11 +124,11 @@ import Testing
     @Test(arguments: [WorkFilter.outbox, .timers(of: "a"), .flow(of: "ä", LogIndex(7))])
     func `a filter reaches only nodes that know it`(filter: WorkFilter) throws {
         let plain = ShardQuestion(kind: "relay", shard: 0, topic: .work(after: 3, isParkedOnly: false))
-        var question = plain
-        question.workFilter = filter
+        let question = ShardQuestion(
+            kind: "relay", shard: 0, .read(.work(after: 3, isParkedOnly: false, filter: filter)))
         for (version, expected) in [(UInt16(2), plain), (3, question)] {
             var writer = ByteWriter()
-            writer.write(try #require(Request.shard(question).spoken(in: version)))
+            writer.write(try #require(Request.shard(question).spoken(in: version)), version: version)
             var reader = ByteReader(writer.bytes)
             #expect(try reader.readRequest() == .shard(expected))
         }

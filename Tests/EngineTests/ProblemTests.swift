@@ -105,7 +105,7 @@ import Testing
         let node = try LoneNode()
         let replica = try #require(node.engine.replica(GroupID(1)))
         node.turn {
-            _ = $0.propose(replica.shard!.versionRecord(2, wall: .zero, at: node.now, salt: .random()), in: replica)
+            _ = $0.propose(.activation(version: 2), in: replica)
         }
         try node.pass(.seconds(10), step: .milliseconds(250)) { try !problems(node).isEmpty }
         #expect(

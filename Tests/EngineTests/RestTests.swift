@@ -140,7 +140,7 @@ import Testing
             }
         }
         try hear(.pulse(isImpaired: true))
-        try hear(.kinds([Alarm.kind, "\(Alarm.kind):2"]))
+        try hear(.kinds(ProgramReport(kinds: [ProgramReport.Kind(name: Alarm.kind, version: 2)])))
         try cluster.pass(.milliseconds(300))
         #expect(owned() == 50)
         try hear(.pulse(isImpaired: false))

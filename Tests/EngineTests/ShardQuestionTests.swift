@@ -22,9 +22,16 @@ import Testing
     ]
 
     @Test func `are read as they were written, and refused when cut short`() throws {
-        var erasure = ShardQuestion(kind: "counter", shard: 1, topic: .erase([97], traces: [98]))
-        (erasure.requestKey, erasure.expectedRevision) = ([99], 14)
-        for question in questions + [erasure] {
+        let selections = [ListResult.revisions, .ranking(order: "n desc"), .aggregate(sum: "a", max: "c")].map {
+            EntitySelection([.condition: "1", .select: "n"], as: $0, limit: 9)
+        }
+        let contents: [ShardQuestion.Content] =
+            selections.map { .read(.entities($0)) } + [
+                .read(.work(after: 3, isParkedOnly: true, filter: .flow(of: "a", LogIndex(7)))),
+                .operation(.erase(ErasureRequest(entity: [97], traces: [98], key: [99], expectedRevision: 14))),
+                .operation(.setKeyWindow(try KeyWindowChange(seconds: 60, keepsLonger: true))),
+            ]
+        for question in questions + contents.map({ ShardQuestion(kind: "counter", shard: 1, $0) }) {
             var writer = ByteWriter()
             writer.write(Request.shard(question))
             var reader = ByteReader(writer.bytes)

@@ -37,7 +37,7 @@ import Testing
         ],
         [.perform(EffectOrder(effect: "mail", payload: shallow)), tell(shallow)],
         [.perform(EffectOrder(effect: "mail", payload: shallow, nonce: .max))],
-        [.park(Parked(work: 4, reason: "no")), .retry(4), .drop(4), .lineage(9)],
+        [.park(Parked(work: 4, reason: "no")), .retry(4), .drop(4), .restored(clusterHash: 9)],
         [
             .erase(Erasure(entity: 1, pepper: .zero, revision: 2, entries: [3], keys: [4])), .quarantine("a"),
             .release("a"),

@@ -17,15 +17,17 @@ import Testing
     }
 
     /// The page as the caller reads it.
-    private func page(_ query: ListQuery, _ rows: [EntityRow], limit: UInt32 = 100) throws -> EntityPage {
-        var walk = try EntityWalk(EntitySelection(query, after: [], limit: limit))
+    private func page(_ result: ListResult, where condition: String = "", _ rows: [EntityRow], limit: UInt32 = 100)
+        throws -> EntityPage
+    {
+        var walk = try EntityWalk(EntitySelection([.condition: condition], as: result, limit: limit))
         for row in rows { try walk.take(row, isHidden: false, StaleStates()) }
         return try JSON.decode(EntityPage.self, from: JSON.encode(walk.page(isLast: true)))
     }
 
     @Test func `a part of a sum is exact, also beyond 64 bits`() throws {
         let rows = [row("a", "\(Int64.max)"), row("b", "\(Int64.max - 1)"), row("c", "9007199254740993")]
-        let part = try #require(try page([.count: "1", .sum: "n", .min: "n", .max: "n"], rows).aggregate)
+        let part = try #require(try page(.aggregate(sum: "n", min: "n", max: "n"), rows).aggregate)
         #expect(part.count == 3 && part.sum == 2 * Int128(Int64.max) - 1 + 9_007_199_254_740_993)
         #expect(part.min == 9_007_199_254_740_993 && part.max == .integer(.max))
     }
@@ -35,7 +37,7 @@ import Testing
         ("state->>'n' * 2", "\(Int64.max)"),
     ])
     func `a value that is not an integer fails the sum`(value: String, stored: String) {
-        let error = #expect(throws: ConditionError.self) { try page([.count: "1", .sum: value], [row("a", stored)]) }
+        let error = #expect(throws: ConditionError.self) { try page(.aggregate(sum: value), [row("a", stored)]) }
         #expect(error?.code == .badExpression && error?.message.contains("“a”") == true)
     }
 
@@ -49,11 +51,11 @@ import Testing
         let descending = ["text", "odd", "real", "half", "Z", "a", "ä", "minus", "null"]
         for (order, ids) in [("n", ascending), ("state->>'n' ASC", ascending), (" n  desc ", descending)] {
             for limit in 1...rows.count {
-                let found = try page([.order: order], rows, limit: UInt32(limit))
+                let found = try page(.ranking(order: order), rows, limit: UInt32(limit))
                 #expect(found.entities.map(\.id) == Array(ids.prefix(limit)) && found.keys?.count == limit)
             }
         }
-        let extremes = try page([.count: "1", .min: "n", .max: "id"], rows).aggregate
+        let extremes = try page(.aggregate(min: "n", max: "id"), rows).aggregate
         #expect(extremes?.min == -2.5 && extremes?.max == "ä")
     }
 
@@ -61,21 +63,23 @@ import Testing
         let placeholder = EntityRow(entity: [98], stored: StoredState(revision: 2, state: Array("null".utf8)))
         for unreadable in [row("b", "2", isQuarantined: true), placeholder] {
             let rows = [row("a", "1"), unreadable]
-            let queries: [ListQuery] = [
-                [.count: "1", .max: "n"], [.count: "1", .condition: "STATE->>'n' > 0"], [.order: "n"],
-                [.revisions: "1", .condition: "state->>'n' IS NULL"],
+            let lists: [(ListResult, String)] = [
+                (.aggregate(max: "n"), ""), (.aggregate(), "STATE->>'n' > 0"), (.ranking(order: "n"), ""),
+                (.revisions, "state->>'n' IS NULL"),
             ]
-            for query in queries {
-                #expect(#expect(throws: ConditionError.self) { try page(query, rows) }?.code == .quarantined)
+            for (result, condition) in lists {
+                #expect(
+                    #expect(throws: ConditionError.self) { try page(result, where: condition, rows) }?.code
+                        == .quarantined)
             }
-            #expect(try page([.count: "1"], rows).aggregate?.count == 2)
-            #expect(try page([.count: "1", .sum: "n", .condition: "id != 'b'"], rows).aggregate?.sum == 1)
-            #expect(try page([.revisions: "1"], rows).entities.map(\.revision) == [1, 2])
+            #expect(try page(.aggregate(), rows).aggregate?.count == 2)
+            #expect(try page(.aggregate(sum: "n"), where: "id != 'b'", rows).aggregate?.sum == 1)
+            #expect(try page(.revisions, rows).entities.map(\.revision) == [1, 2])
         }
     }
 
-    @Test func `a parameter of a newer program is refused`() {
-        let condition = String(repeating: "\0", count: ListParameter.packed.count) + "x"
+    @Test func `a condition with a zero byte is refused`() {
+        let condition = "1\0x"
         #expect(throws: ConditionError.zeroByte) { try EntityWalk(EntitySelection(condition: condition, limit: 1)) }
     }
 }

@@ -49,7 +49,7 @@ import Testing
         var stale = StaleStates()
         let pepper = UniqueID(high: 1, low: 2)
         (stale.pepper, stale.erased) = (pepper, [Erasure.hash(Array("gone".utf8), pepper): 2])
-        var selection = EntitySelection([.count: "1", .sum: "balance"], after: [], limit: 1)
+        var selection = EntitySelection([:], as: .aggregate(sum: "balance"), limit: 1)
         var (total, pages) = (Aggregate(), 0)
         while true {
             let page = try reader.entities(

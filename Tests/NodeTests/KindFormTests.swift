@@ -189,7 +189,7 @@ struct KindFormTests {
     @Test func `the states of a form that never served have a version, so that they can be upgraded`() throws {
         let runtimes = KindRuntime.withForms([Basket.self, Counting.self])
         var shards = try runtimes.map { try ShardMachine(runtime: $0, settings: ShardSettings(), restored: .newborn) }
-        let record = shards[0].formRecord(wall: WallTime(milliseconds: 0), at: .zero, salt: .zero)
+        let record = shards[0].payload(of: .form, wall: WallTime(milliseconds: 0), at: .zero, salt: .zero)
         _ = try shards[1].apply(Entry(term: Term(1), index: LogIndex(1), type: .record, payload: record, checksum: 0))
         #expect(shards[1].codeID == runtimes[1].form?.id && shards[1].forms.version(of: shards[1].codeID) == 1)
     }

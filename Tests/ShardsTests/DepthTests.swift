@@ -77,7 +77,7 @@ import Testing
     @Test(arguments: ["keep", "refuse", "reply", "tell", "later", "perform"], 56...66)
     func `a value that is let in passes through followers and checkpoints`(_ command: String, depth: Int) throws {
         var leader = try Leader(KindRuntime(Deep.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         var follower = try Replica(KindRuntime(Deep.self))
         let nest = String(repeating: #"{"a":"#, count: depth - 1) + "{}" + String(repeating: "}", count: depth - 1)
         var request = WorkTests.command(command, command == "keep" ? #"{"nest":\#(nest)}"# : #"{"depth":\#(depth)}"#)

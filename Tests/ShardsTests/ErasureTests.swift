@@ -13,7 +13,7 @@ import Testing
         var settings = ShardSettings()
         (settings.memory.keysMin, settings.memory.keysPerBucket, settings.memory.keysFor) = (2, 1, .seconds(1))
         leader = try Leader(KindRuntime(WorkTests.Till.self), settings: settings)
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
     }
 
     private func command(_ name: String, on id: String = "a", key: String? = nil, work: UInt64? = nil) -> CommandRequest

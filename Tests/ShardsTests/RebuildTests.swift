@@ -144,7 +144,8 @@ import Testing
                 leader.replica.machine.note(end)
                 try commitNotes(of: &leader)
             } else {
-                let payload = leader.replica.machine.versionRecord(2, wall: .zero, at: .zero, salt: .zero)
+                let payload = leader.replica.machine.payload(
+                    of: .activation(version: 2), wall: .zero, at: .zero, salt: .zero)
                 leader.log.append(.record, payload)
                 try leader.commit()
             }

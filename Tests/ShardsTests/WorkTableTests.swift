@@ -12,7 +12,7 @@ import Testing
 
     init() throws {
         leader = try Leader(KindRuntime(WorkTests.Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
     }
 
     @discardableResult
@@ -179,7 +179,7 @@ import Testing
 
     @Test func `the trial of a follow-up sees the answer that may have crashed it`() throws {
         var owner = try Leader(KindRuntime(Probe.self))
-        owner.replica.machine.beginWork(lineage: 7)
+        owner.replica.machine.beginWork(clusterHash: 7)
         try owner.send(WorkTests.command("look"))
         owner.replica.machine.keep(WorkAnswer(to: .cancel("any"), refusalMessage: "no"), of: 1)
         owner.replica.machine.dryRun(WorkTests.command("look", work: 1))

@@ -82,7 +82,7 @@ import Testing
 
     @Test func `a message is due from the entry that sends it to the one that completes it`() throws {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         _ = try leader.run(Self.command("pay", #"{"cents":5}"#))
         let item = try #require(leader.replica.machine.takeWork(at: .zero, wall: .zero).first)
         guard case .tell(let message) = item.order else { throw Unexpected("\(item)") }
@@ -98,22 +98,22 @@ import Testing
 
     @Test func `the next owner goes on with what the log says, under the same number`() throws {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         _ = try leader.run(Self.command("pay", #"{"cents":5}"#))
         _ = try leader.run(Self.command("pay", #"{"cents":6}"#))
         let first = try #require(leader.replica.machine.takeWork(at: .zero, wall: .zero).first)
         try leader.replica.checkpoint()
         var next = leader.replica
         try next.restart()
-        next.machine.beginWork(lineage: 7)
+        next.machine.beginWork(clusterHash: 7)
         let again = next.machine.takeWork(at: .zero, wall: .zero)
         #expect(again == [first], "the second of one sender to one receiver waits for the first")
         // In another cluster, as after a restore, new numbers begin far beyond those that may have been used.
-        next.machine.perform([.lineage(7)], of: [], at: .zero)
+        next.machine.perform([.restored(clusterHash: 7)], of: [], at: .zero)
         next.machine.notesRecorded()
-        next.machine.beginWork(lineage: 7)
+        next.machine.beginWork(clusterHash: 7)
         #expect(!next.machine.hasNotes)
-        next.machine.beginWork(lineage: 8)
+        next.machine.beginWork(clusterHash: 8)
         #expect(next.machine.hasNotes)
     }
 
@@ -123,7 +123,7 @@ import Testing
         throws
     {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         func due(_ seconds: Int64) -> [UInt64] {
             leader.replica.machine.takeWork(at: .zero, wall: WallTime(milliseconds: seconds * 1_000)).map(\.id)
         }
@@ -143,10 +143,10 @@ import Testing
         throws
     {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         _ = try leader.run(Self.command("bill"))
         _ = try leader.run(Self.command("pay", #"{"cents":5}"#))
-        leader.replica.machine.beginWork(lineage: 7, effectsFrom: .zero + .seconds(5))
+        leader.replica.machine.beginWork(clusterHash: 7, effectsFrom: .zero + .seconds(5))
         func due(_ seconds: Int64) -> [WorkType] {
             leader.replica.machine.takeWork(at: .zero + .seconds(seconds), wall: .zero).map(\.type)
         }
@@ -162,7 +162,7 @@ import Testing
         throws
     {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         let day: Int64 = 86_400_000
         var due: [Int64?] { leader.replica.machine.allWork.map(\.due) }
         let (three, four) = (
@@ -201,7 +201,7 @@ import Testing
         throws
     {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         let day: Int64 = 86_400_000
         func fired(at time: Int64) throws -> WorkItem? {
             let item = leader.replica.machine.takeWork(
@@ -229,7 +229,7 @@ import Testing
         try follower.checkpoint()
         try follower.restart()
         #expect(follower.machine.allWork == leader.replica.machine.allWork)
-        follower.machine.beginWork(lineage: 7)
+        follower.machine.beginWork(clusterHash: 7)
         #expect(
             follower.machine.takeWork(at: .zero + .milliseconds(12 * day), wall: WallTime(milliseconds: 12 * day)).count
                 == 1)
@@ -245,7 +245,7 @@ import Testing
 
     @Test func `timers that were due before a restore wait for a word, on every owner, and later ones do not`() throws {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         _ = try leader.run(Self.command("later"), wall: WallTime(milliseconds: 1_000))
         let holds = SuspendedWork(timersBefore: WallTime(milliseconds: 20_000))
         var machine = leader.replica.machine
@@ -256,7 +256,7 @@ import Testing
         #expect(machine.suspendedTimers?.oldest == 11_000)
         // The next owner does not know this, and waits as well.
         machine.lostLeadership()
-        machine.beginWork(lineage: 7)
+        machine.beginWork(clusterHash: 7)
         #expect(due(60, holds) == [] && machine.suspendedTimers?.count == 1)
         machine.perform(
             [
@@ -272,7 +272,7 @@ import Testing
 
     @Test func `what waits is counted by type, apart from what is parked, with the time of the oldest`() throws {
         var leader = try Leader(KindRuntime(Till.self))
-        leader.replica.machine.beginWork(lineage: 7)
+        leader.replica.machine.beginWork(clusterHash: 7)
         func summary(_ type: WorkType) -> WorkSummary? {
             leader.replica.machine.workSummaries().first { $0.type == type }?.summary
         }
@@ -306,8 +306,8 @@ import Testing
 
     @Test func `a follow-up that is refused waits for a person, and goes on by word`() throws {
         var leader = try Leader(KindRuntime(Counter.self))
-        leader.replica.machine.beginWork(lineage: 7)
-        leader.replica.machine.note(.lineage(7))
+        leader.replica.machine.beginWork(clusterHash: 7)
+        leader.replica.machine.note(.restored(clusterHash: 7))
         // Counters send no messages, so the test adds one directly.
         leader.replica.machine.perform(
             [.perform(EffectOrder(effect: "x", payload: JSONText(checked: Array("{}".utf8))))], of: Array("a".utf8),

@@ -24,7 +24,7 @@ public struct OperatorAct: Hashable, Codable, Sendable {
     }
 }
 
-/// A request about operators' acts. It travels like a `DirectoryCommand`.
+/// A request about operators' acts.
 package enum OperatorLogRequest: Codable, Sendable {
     case recordAct(act: OperatorAct)
     /// The answer is `[OperatorAct]`, oldest first.

@@ -118,7 +118,7 @@ public final class Engine {
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    package var traces: RequestSpans?
+    package var spans: RequestSpans?
     /// The effects that this program has handlers for, for display.
     public var effectHandlers: [String] = []
 

@@ -16,7 +16,7 @@ extension Engine {
     func beginWork(of replica: Replica) {
         guard replica.servingTerm != nil, replica.shard?.isWorking == false, mayServe(replica) else { return }
         replica.shard!.beginWork(
-            lineage: cluster.high ^ cluster.low | 1, effectsFrom: now + settings.effectPauseAtTakeover)
+            clusterHash: cluster.high ^ cluster.low | 1, effectsFrom: now + settings.effectPauseAtTakeover)
         recordNotes(of: replica)
     }
 

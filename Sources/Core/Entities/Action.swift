@@ -24,7 +24,7 @@ package enum Action: Hashable, Sendable {
     /// An operator drops the item.
     case drop(UInt64)
     /// The shard was restored into the cluster whose id has this hash: skips numbers that were used after the backup.
-    case lineage(UInt64)
+    case restored(clusterHash: UInt64)
     /// Erases an entity.
     indirect case erase(Erasure)
     /// Further `Erasure.keys` for the next erasure, if they do not fit its entry. From format 4 on.
@@ -211,8 +211,9 @@ package struct Parked: Codable, Hashable, Sendable {
 
 extension Action: Codable {
     private enum Key: String, CodingKey {
-        case tell, timer, cancel, perform, done, park, retry, drop, lineage, erase, erasedKeys, quarantine, release
+        case tell, timer, cancel, perform, done, park, retry, drop, erase, erasedKeys, quarantine, release
         case compareBytes, rememberKeys
+        case restored = "lineage"
     }
 
     package init(from decoder: any Decoder) throws {
@@ -232,7 +233,7 @@ extension Action: Codable {
             case .park: .park(try values.decode(Parked.self, forKey: key))
             case .retry: .retry(try values.decode(UInt64.self, forKey: key))
             case .drop: .drop(try values.decode(UInt64.self, forKey: key))
-            case .lineage: .lineage(try values.decode(UInt64.self, forKey: key))
+            case .restored: .restored(clusterHash: try values.decode(UInt64.self, forKey: key))
             case .erase: .erase(try values.decode(Erasure.self, forKey: key))
             case .erasedKeys: .erasedKeys(try values.decode(KeyHashes.self, forKey: key))
             case .compareBytes: .compareBytes
@@ -253,7 +254,7 @@ extension Action: Codable {
         case .park(let parked): try values.encode(parked, forKey: .park)
         case .retry(let number): try values.encode(number, forKey: .retry)
         case .drop(let number): try values.encode(number, forKey: .drop)
-        case .lineage(let number): try values.encode(number, forKey: .lineage)
+        case .restored(let hash): try values.encode(hash, forKey: .restored)
         case .erase(let erasure): try values.encode(erasure, forKey: .erase)
         case .erasedKeys(let keys): try values.encode(keys, forKey: .erasedKeys)
         case .compareBytes: try values.encode(true, forKey: .compareBytes)
@@ -325,7 +326,7 @@ extension Action {
         case .park(let parked): json.member("park", parked)
         case .retry(let number): json.member("retry", number)
         case .drop(let number): json.member("drop", number)
-        case .lineage(let hash): json.member("lineage", hash)
+        case .restored(let hash): json.member("lineage", hash)
         case .erase(let erasure): json.member("erase", erasure)
         case .erasedKeys(let keys): json.member("erasedKeys", keys)
         case .compareBytes: json.member("compareBytes", true)

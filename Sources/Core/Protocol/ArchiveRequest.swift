@@ -1,8 +1,7 @@
 package import HoldfastDirectory
 package import HoldfastPrimitives
 
-/// A request to the coordinator about the cluster's archive. It travels like a `DirectoryCommand`, and is answered with
-/// an `ArchiveAnswer`. From format 4 on.
+/// A request to the coordinator about the cluster's archive. It is answered with an `ArchiveAnswer`. From format 4 on.
 package enum ArchiveRequest: Codable, Sendable {
     /// Takes the lease if it is free, or renews it.
     case claimArchive(archiver: ArchiverIdentity, progress: ArchiveProgress?)

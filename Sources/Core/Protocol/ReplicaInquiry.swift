@@ -6,11 +6,7 @@ public import HoldfastPrimitives
 public struct ReplicaInquiry: Hashable, Sendable {
     public var node: NodeID
     public var group: GroupID
-    public var question: Question
-    /// Whether `states` also asks for hashes in which the order of arrays counts. From wire version 4 on.
-    package var includesOrder = false
-    /// With `.standing`, from wire version 4 on.
-    package var trimPause: TrimPause?
+    package var request: ReplicaRequest
 
     /// The node trims none of its replicas for this long, so that a backup can copy them. Replaces the same backup's
     /// earlier pause; 0 ends it.
@@ -27,32 +23,10 @@ public struct ReplicaInquiry: Hashable, Sendable {
         package static let millisecondsMax: UInt32 = 60_000
     }
 
-    public enum Question: Hashable, Sendable {
-        /// How far the log goes, as a `ReplicaStatus`.
-        case standing
-        /// Committed entries, read from disk and verified, as an `EntryPage`.
-        case entries(from: LogIndex, through: LogIndex)
-        /// Reads and verifies the same entries, but returns only the last checksum, as a `ReplicaDigest`.
-        case digest(from: LogIndex, through: LogIndex)
-        /// The newest durable checkpoint from a byte offset on, as a `CheckpointPart`.
-        case checkpoint(offset: UInt64)
-        /// Fences the shard for a backup: its owner pauses commands until `release`, or until the time is over. Once
-        /// everything before is committed, it answers with a `FencePoint`.
-        case hold(cut: UInt64, milliseconds: UInt32)
-        /// Lifts a fence. Answered with the same `FencePoint` if the fence was in force all the time and no other node
-        /// has led since.
-        case release(cut: UInt64)
-        /// Rebuilds the states of these entities from their events, and then answers with a `RebuildReport`.
-        case remake([[UInt8]])
-        /// Hashes of the states after an id, in the checkpoint at an index or in the newest one (0). The answer is a
-        /// page of `StateDigests`.
-        case states(at: LogIndex, after: [UInt8])
-    }
-
-    public init(node: NodeID, group: GroupID, question: Question) {
+    package init(node: NodeID, group: GroupID, _ request: ReplicaRequest) {
         self.node = node
         self.group = group
-        self.question = question
+        self.request = request
     }
 
     /// The longest fence: far less than a caller waits.
@@ -61,6 +35,30 @@ public struct ReplicaInquiry: Hashable, Sendable {
     public static let pageBytes = 512 << 10
     /// The same for a digest, so that other reads of the disk have their turn.
     public static let digestBytes = 2 << 20
+}
+
+/// What a node can be asked about its replica.
+package enum ReplicaRequest: Hashable, Sendable {
+    /// How far the log goes, as a `ReplicaStatus`.
+    case status
+    /// Committed entries, read from disk and verified, as an `EntryPage`.
+    case entries(from: LogIndex, through: LogIndex)
+    /// Reads and verifies the same entries, but returns only the last checksum, as a `ReplicaDigest`.
+    case digest(from: LogIndex, through: LogIndex)
+    /// The newest durable checkpoint from a byte offset on, as a `CheckpointPart`.
+    case checkpoint(offset: UInt64)
+    /// The shard's owner pauses commands until `liftFence`, or until the time is over. Once everything before is
+    /// committed, it answers with a `FencePoint`.
+    case fence(backup: UInt64, milliseconds: UInt32)
+    /// Answered with the same `FencePoint` if the fence was in force all the time and no other node has led since.
+    case liftFence(backup: UInt64)
+    /// Rebuilds the states of these entities from their events, and then answers with a `RebuildReport`.
+    case rebuild([[UInt8]])
+    /// Hashes of the states after an id, in the checkpoint at an index or in the newest one (0), as a page of
+    /// `StateDigests`. From wire version 4 on, it can include hashes in which the order of arrays counts.
+    case stateDigests(at: LogIndex, after: [UInt8], includesOrder: Bool)
+    /// Answered like `status`. From wire version 4 on.
+    case pauseTrimming(ReplicaInquiry.TrimPause)
 }
 
 /// How far one replica's log goes.
@@ -122,43 +120,57 @@ public struct FencePoint: Codable, Hashable, Sendable {
     }
 }
 
-/// The encoding of inquiries, and of their answers other than JSON; see `docs/reference/wire-protocol.md`.
+/// Says what an inquiry asks for.
+private enum ReplicaTag {
+    static let status: UInt8 = 1
+    static let entries: UInt8 = 2
+    static let digest: UInt8 = 3
+    static let checkpoint: UInt8 = 4
+    static let fence: UInt8 = 5
+    static let liftFence: UInt8 = 6
+    static let rebuild: UInt8 = 7
+    static let stateDigests: UInt8 = 8
+    static let stateDigestsWithOrder: UInt8 = 9
+    static let pauseTrimming: UInt8 = 10
+}
+
+/// The encoding of inquiries; see `docs/reference/wire-protocol.md`.
 extension ByteWriter {
     mutating func write(_ inquiry: ReplicaInquiry) {
         write(inquiry.node.rawValue)
         write(inquiry.group.rawValue)
-        switch inquiry.question {
-        case .standing:
-            guard let pause = inquiry.trimPause else { return write(UInt8(1)) }
-            write(UInt8(10))
-            write(pause.backup)
-            write(pause.milliseconds)
+        switch inquiry.request {
+        case .status: write(ReplicaTag.status)
         case .entries(let from, let through):
-            write(UInt8(2))
+            write(ReplicaTag.entries)
             write(from.rawValue)
             write(through.rawValue)
         case .digest(let from, let through):
-            write(UInt8(3))
+            write(ReplicaTag.digest)
             write(from.rawValue)
             write(through.rawValue)
         case .checkpoint(let offset):
-            write(UInt8(4))
+            write(ReplicaTag.checkpoint)
             write(offset)
-        case .hold(let cut, let milliseconds):
-            write(UInt8(5))
-            write(cut)
+        case .fence(let backup, let milliseconds):
+            write(ReplicaTag.fence)
+            write(backup)
             write(milliseconds)
-        case .release(let cut):
-            write(UInt8(6))
-            write(cut)
-        case .remake(let entities):
-            write(UInt8(7))
+        case .liftFence(let backup):
+            write(ReplicaTag.liftFence)
+            write(backup)
+        case .rebuild(let entities):
+            write(ReplicaTag.rebuild)
             write(UInt16(clamping: entities.count))
             for entity in entities.prefix(Int(UInt16.max)) { writeShort(entity) }
-        case .states(let index, let after):
-            write(UInt8(inquiry.includesOrder ? 9 : 8))
+        case .stateDigests(let index, let after, let includesOrder):
+            write(includesOrder ? ReplicaTag.stateDigestsWithOrder : ReplicaTag.stateDigests)
             write(index.rawValue)
             writeShort(after)
+        case .pauseTrimming(let pause):
+            write(ReplicaTag.pauseTrimming)
+            write(pause.backup)
+            write(pause.milliseconds)
         }
     }
 }
@@ -166,23 +178,24 @@ extension ByteWriter {
 extension ByteReader {
     mutating func readInquiry() throws(MalformedBytes) -> ReplicaInquiry {
         let (node, group) = (NodeID(try read()), GroupID(try read()))
-        let tag = try read(UInt8.self)
-        let question: ReplicaInquiry.Question =
-            switch tag {
-            case 1, 10: .standing
-            case 2: .entries(from: try readIndex(), through: try readIndex())
-            case 3: .digest(from: try readIndex(), through: try readIndex())
-            case 4: .checkpoint(offset: try read())
-            case 5: .hold(cut: try read(), milliseconds: try read())
-            case 6: .release(cut: try read())
-            case 7: .remake(try readEntities())
-            case 8, 9: .states(at: try readIndex(), after: try readShort())
+        let request: ReplicaRequest =
+            switch try read(UInt8.self) {
+            case ReplicaTag.status: .status
+            case ReplicaTag.entries: .entries(from: try readIndex(), through: try readIndex())
+            case ReplicaTag.digest: .digest(from: try readIndex(), through: try readIndex())
+            case ReplicaTag.checkpoint: .checkpoint(offset: try read())
+            case ReplicaTag.fence: .fence(backup: try read(), milliseconds: try read())
+            case ReplicaTag.liftFence: .liftFence(backup: try read())
+            case ReplicaTag.rebuild: .rebuild(try readEntities())
+            case ReplicaTag.stateDigests:
+                .stateDigests(at: try readIndex(), after: try readShort(), includesOrder: false)
+            case ReplicaTag.stateDigestsWithOrder:
+                .stateDigests(at: try readIndex(), after: try readShort(), includesOrder: true)
+            case ReplicaTag.pauseTrimming:
+                .pauseTrimming(ReplicaInquiry.TrimPause(backup: try read(), milliseconds: try read()))
             case let other: throw MalformedBytes("inquiry \(other) is not known")
             }
-        var inquiry = ReplicaInquiry(node: node, group: group, question: question)
-        inquiry.includesOrder = tag == 9
-        if tag == 10 { inquiry.trimPause = ReplicaInquiry.TrimPause(backup: try read(), milliseconds: try read()) }
-        return inquiry
+        return ReplicaInquiry(node: node, group: group, request)
     }
 
     private mutating func readEntities() throws(MalformedBytes) -> [[UInt8]] {

@@ -9,7 +9,7 @@ public indirect enum Request: Hashable, Sendable {
     case query(EntityQuery)
     /// Read an entity's events; the answer is a document, an `EventPage`.
     case history(EntityHistory)
-    /// Read one shard of a kind as a whole.
+    /// Read or change one shard of a kind as a whole.
     case shard(ShardQuestion)
     /// Changes or reads the cluster itself. JSON, as it is rare.
     case cluster(ClusterRequest)
@@ -79,7 +79,7 @@ public struct EntityQuery: Hashable, Sendable {
 
 /// A request about the cluster: its verb and its body as JSON.
 public enum ClusterRequest: Hashable, Sendable {
-    /// A `DirectoryCommand` as JSON, decided by the coordinator.
+    /// A request to the directory as JSON, such as a `DirectoryCommand`, which the coordinator decides.
     case directory([UInt8])
     /// Members, owners, and how far replicas are behind: answered by the node that is asked.
     case status
@@ -257,15 +257,10 @@ extension Request {
     package var mayChange: Bool {
         switch self {
         case .command, .cluster(.directory): true
-        case .cluster(.replica(let inquiry)): if case .remake = inquiry.question { true } else { false }
+        case .cluster(.replica(let inquiry)): if case .rebuild = inquiry.request { true } else { false }
         case .query, .history, .cluster: false
         case .shard(let question):
-            switch question.topic {
-            case .code: question.keyWindow != nil
-            case .settle, .erase: true
-            case .activate(_, let isDryRun): !isDryRun
-            case .entities, .events, .work, .traces, .erasure, .erasures, .mark: false
-            }
+            if case .operation(let operation) = question.content { operation.isChange } else { false }
         }
     }
 

@@ -1,24 +1,67 @@
 package import HoldfastEntities
 public import HoldfastPrimitives
 
+/// The first byte of a request. Constants, as an enum with raw values would be translated for every command.
+private enum RequestTag {
+    static let command: UInt8 = 1
+    static let query: UInt8 = 2
+    static let directory: UInt8 = 3
+    static let status: UInt8 = 4
+    static let shardMap: UInt8 = 5
+    static let openSession: UInt8 = 6
+    static let history: UInt8 = 7
+    static let retriedQuery: UInt8 = 8
+    static let commandAtRevision: UInt8 = 9
+    static let shard: UInt8 = 10
+    static let commandWithCaller: UInt8 = 11
+    static let replica: UInt8 = 16
+    /// Precedes another request, from wire version 3 on.
+    static let traced: UInt8 = 32
+    /// Precedes a command, from wire version 4 on.
+    static let firstSentAfter: UInt8 = 33
+}
+
+/// The first byte of a request id.
+private enum RequestIDTag {
+    static let none: UInt8 = 0
+    static let session: UInt8 = 1
+    static let key: UInt8 = 2
+}
+
+/// The first byte of a response.
+private enum ResponseTag {
+    static let committed: UInt8 = 1
+    static let answered: UInt8 = 2
+    static let refused: UInt8 = 3
+    static let failed: UInt8 = 4
+    static let document: UInt8 = 5
+    static let failedWithSessionEpoch: UInt8 = 6
+    /// Precedes another response, from wire version 4 on.
+    static let replayed: UInt8 = 32
+}
+
 /// The encoding of requests and responses; see `docs/reference/wire-protocol.md`.
 extension ByteWriter {
     mutating func write(_ consistency: ReadConsistency) { write(UInt8(consistency == .linearizable ? 0 : 1)) }
 
     private mutating func write(prefix parent: Traceparent) {
-        write(UInt8(32))
+        write(RequestTag.traced)
         parent.write(to: &self)
     }
 
-    public mutating func write(_ request: Request) {
+    /// - Parameter version: of the wire protocol; the request must be `spoken(in:)` it.
+    public mutating func write(_ request: Request, version: UInt16 = UInt16(FormatVersion.newest)) {
         switch request {
         case .command(let command):
             if let parent = command.traceparent { write(prefix: parent) }
             if let index = command.firstSentAfter {
-                write(UInt8(33))
+                write(RequestTag.firstSentAfter)
                 write(index.rawValue)
             }
-            write(UInt8(command.caller != nil ? 11 : command.expectedRevision == nil ? 1 : 9))
+            write(
+                command.caller != nil
+                    ? RequestTag.commandWithCaller
+                    : command.expectedRevision == nil ? RequestTag.command : RequestTag.commandAtRevision)
             writeShort(command.kind)
             writeShort(command.entity)
             writeShort(command.name)
@@ -32,7 +75,7 @@ extension ByteWriter {
             if let revision = command.expectedRevision { write(revision) }
         case .query(let query):
             if let parent = query.traceparent { write(prefix: parent) }
-            write(UInt8(query.attempt == .first ? 2 : 8))
+            write(query.attempt == .first ? RequestTag.query : RequestTag.retriedQuery)
             writeShort(query.kind)
             writeShort(query.entity)
             writeShort(query.name)
@@ -40,13 +83,13 @@ extension ByteWriter {
             write(query.consistency)
             if query.attempt != .first { write(query.attempt.rawValue) }
         case .cluster(.directory(let body)):
-            write(UInt8(3))
+            write(RequestTag.directory)
             writeLong(body)
-        case .cluster(.status): write(UInt8(4))
-        case .cluster(.shardMap): write(UInt8(5))
-        case .cluster(.openSession): write(UInt8(6))
+        case .cluster(.status): write(RequestTag.status)
+        case .cluster(.shardMap): write(RequestTag.shardMap)
+        case .cluster(.openSession): write(RequestTag.openSession)
         case .history(let history):
-            write(UInt8(7))
+            write(RequestTag.history)
             writeShort(history.kind)
             writeShort(history.entity)
             write(history.after)
@@ -54,34 +97,34 @@ extension ByteWriter {
             write(history.limit)
             write(history.consistency)
         case .shard(let question):
-            write(UInt8(10))
-            write(question)
+            write(RequestTag.shard)
+            write(question, version: version)
         case .cluster(.replica(let inquiry)):
-            write(UInt8(16))
+            write(RequestTag.replica)
             write(inquiry)
         }
     }
 
     package mutating func write(_ request: RequestID?) {
         switch request {
-        case nil: write(UInt8(0))
+        case nil: write(RequestIDTag.none)
         case .session(let session):
-            write(UInt8(1))
+            write(RequestIDTag.session)
             write(session.client)
             write(session.opened)
             write(session.number)
             write(session.acknowledgedBelow)
         case .key(let key):
-            write(UInt8(2))
+            write(RequestIDTag.key)
             writeShort(key)
         }
     }
 
     public mutating func write(_ response: Response) {
-        if response.isReplayed { write(UInt8(32)) }
+        if response.isReplayed { write(ResponseTag.replayed) }
         switch response {
         case .committed(let committed):
-            write(UInt8(1))
+            write(ResponseTag.committed)
             write(committed.group.rawValue)
             write(committed.shard)
             write(committed.index.rawValue)
@@ -89,7 +132,7 @@ extension ByteWriter {
             write(committed.revision)
             writeLong(committed.reply)
         case .answered(let answered):
-            write(UInt8(2))
+            write(ResponseTag.answered)
             write(answered.group.rawValue)
             write(answered.shard)
             write(answered.index.rawValue)
@@ -97,18 +140,18 @@ extension ByteWriter {
             write(answered.revision)
             writeLong(answered.value)
         case .refused(let refusal):
-            write(UInt8(3))
+            write(ResponseTag.refused)
             writeLong(refusal.json)
             writeLong(Array(refusal.message.utf8))
         case .failed(let failure):
-            write(UInt8(failure.sessionEpoch == nil ? 4 : 6))
+            write(failure.sessionEpoch == nil ? ResponseTag.failed : ResponseTag.failedWithSessionEpoch)
             write(failure.outcome.rawValue)
             writeShort(failure.failure.code.rawValue)
             writeLong(Array(failure.failure.message.utf8))
             write(failure.failure.retryAfterMilliseconds ?? -1)
-            if let epoch = failure.sessionEpoch { write(epoch) }
+            if let sessionEpoch = failure.sessionEpoch { write(sessionEpoch) }
         case .document(let body):
-            write(UInt8(5))
+            write(ResponseTag.document)
             writeLong(body)
         }
     }
@@ -135,50 +178,46 @@ extension ByteReader {
 
     public mutating func readRequest() throws(MalformedBytes) -> Request {
         let tag = try read(UInt8.self)
-        guard tag == 32 else { return try readRequest(tag: tag) }
+        guard tag == RequestTag.traced else { return try readRequest(tag: tag) }
         let parent = try Traceparent(from: &self)
         return try readRequest(tag: try read()).traced(by: parent)
     }
 
     private mutating func readRequest(tag: UInt8) throws(MalformedBytes) -> Request {
         switch tag {
-        case 1: return .command(try readCommand())
-        case 2:
+        case RequestTag.command: return .command(try readCommand())
+        case RequestTag.query:
             return .query(
                 EntityQuery(
                     kind: try readShortString(), entity: try readShort(), name: try readShortString(),
                     payload: try readLong(limit: Self.fieldBytesMax), consistency: try readConsistency()))
-        case 3: return .cluster(.directory(try readLong(limit: Self.fieldBytesMax)))
-        case 4: return .cluster(.status)
-        case 5: return .cluster(.shardMap)
-        case 6: return .cluster(.openSession)
-        case 7:
+        case RequestTag.directory: return .cluster(.directory(try readLong(limit: Self.fieldBytesMax)))
+        case RequestTag.status: return .cluster(.status)
+        case RequestTag.shardMap: return .cluster(.shardMap)
+        case RequestTag.openSession: return .cluster(.openSession)
+        case RequestTag.history:
             return .history(
                 EntityHistory(
                     kind: try readShortString(), entity: try readShort(), after: try read(),
                     from: LogIndex(try read()), limit: try read(), consistency: try readConsistency()))
-        case 8:
+        case RequestTag.retriedQuery:
             return .query(
                 EntityQuery(
                     kind: try readShortString(), entity: try readShort(), name: try readShortString(),
                     payload: try readLong(limit: Self.fieldBytesMax), consistency: try readConsistency(),
                     attempt: try readAttempt()))
-        case 9:
+        case RequestTag.commandAtRevision:
             var command = try readCommand()
             command.expectedRevision = try read()
             return .command(command)
-        case 10: return .shard(try readShardQuestion())
-        case 11:
+        case RequestTag.shard: return .shard(try readShardQuestion())
+        case RequestTag.commandWithCaller:
             var command = try readCommand()
             command.caller = try readShortString()
-            switch try read(UInt8.self) {
-            case 0: break
-            case 1: command.expectedRevision = try read()
-            case let other: throw MalformedBytes("revision flag \(other) is not known")
-            }
+            if try readBool() { command.expectedRevision = try read(UInt64.self) }
             return .command(command)
-        case 16: return .cluster(.replica(try readInquiry()))
-        case 33:
+        case RequestTag.replica: return .cluster(.replica(try readInquiry()))
+        case RequestTag.firstSentAfter:
             let (index, next) = (try readIndex(), try read(UInt8.self))
             guard next != tag, case .command(var command) = try readRequest(tag: next) else {
                 throw MalformedBytes("request \(next) cannot have been sent after an entry")
@@ -211,36 +250,37 @@ extension ByteReader {
 
     package mutating func readRequestID() throws(MalformedBytes) -> RequestID? {
         switch try read(UInt8.self) {
-        case 0: return nil
-        case 1:
+        case RequestIDTag.none: return nil
+        case RequestIDTag.session:
             return .session(
                 SessionRequest(
                     client: try read(), opened: try read(), number: try read(), acknowledgedBelow: try read()))
-        case 2: return .key(try readShort())
+        case RequestIDTag.key: return .key(try readShort())
         case let other: throw MalformedBytes("request id \(other) is not known")
         }
     }
 
     public mutating func readResponse() throws(MalformedBytes) -> Response {
         let tag = try read(UInt8.self)
-        return tag == 32 ? try readResponse(tag: try read()).replayed(true) : try readResponse(tag: tag)
+        return tag == ResponseTag.replayed
+            ? try readResponse(tag: try read()).replayed(true) : try readResponse(tag: tag)
     }
 
     private mutating func readResponse(tag: UInt8) throws(MalformedBytes) -> Response {
         switch tag {
-        case 1:
+        case ResponseTag.committed:
             return .committed(
                 Committed(
                     group: GroupID(try read()), shard: try read(), index: LogIndex(try read()),
                     term: Term(try read()), revision: try read(), reply: try readLong(limit: Self.fieldBytesMax)))
-        case 2:
+        case ResponseTag.answered:
             return .answered(
                 Answered(
                     group: GroupID(try read()), shard: try read(), index: LogIndex(try read()),
                     term: Term(try read()), revision: try read(), value: try readLong(limit: Self.fieldBytesMax)))
-        case 3:
+        case ResponseTag.refused:
             return .refused(Refused(json: try readLong(limit: Self.fieldBytesMax), message: try readText()))
-        case 4, 6:
+        case ResponseTag.failed, ResponseTag.failedWithSessionEpoch:
             let value: UInt8 = try read()
             guard let outcome = RequestFailure.Outcome(rawValue: value) else {
                 throw MalformedBytes("outcome \(value) is not known")
@@ -250,9 +290,9 @@ extension ByteReader {
             let retryAfter: Int64 = try read()
             var failure = RequestFailure(
                 outcome, code, message, retryAfterMilliseconds: retryAfter < 0 ? nil : retryAfter)
-            if tag == 6 { failure.sessionEpoch = try read() }
+            if tag == ResponseTag.failedWithSessionEpoch { failure.sessionEpoch = try read() }
             return .failed(failure)
-        case 5: return .document(try readLong(limit: Self.fieldBytesMax))
+        case ResponseTag.document: return .document(try readLong(limit: Self.fieldBytesMax))
         case let other: throw MalformedBytes("response \(other) is not known")
         }
     }
@@ -287,12 +327,13 @@ extension Request {
         case .history(let history): return max(history.kind.utf8.count, history.entity.count)
         case .shard(let question):
             let texts: [Int] =
-                switch question.topic {
-                case .entities(let selection):
-                    [selection.after.count, selection.prefix.count, selection.condition.utf8.count]
-                case .events(let selection): selection.types.map(\.utf8.count)
-                case .traces(let entity), .erase(let entity, _): [entity.count]
-                case .work, .settle, .code, .erasure, .activate, .erasures, .mark: []
+                switch question.content {
+                case .read(.entities(let selection)):
+                    [selection.after.count, selection.prefix.count] + selection.expressions.map(\.utf8.count)
+                case .read(.events(let selection)): selection.types.map(\.utf8.count)
+                case .read(.traces(let entity)): [entity.count]
+                case .operation(.erase(let request)): [request.entity.count]
+                case .read, .operation: []
                 }
             return max(question.kind.utf8.count, texts.max() ?? 0)
         case .cluster: return 0
@@ -307,15 +348,12 @@ extension Request {
         guard version < FormatVersion.fourth else { return self }
         guard version >= FormatVersion.oldest else { return nil }
         if case .command(let command) = self, command.firstSentAfter != nil { return nil }
-        if case .cluster(.replica(var inquiry)) = self {
-            inquiry.includesOrder = false
+        if case .cluster(.replica(var inquiry)) = self, case .stateDigests(let index, let after, _) = inquiry.request {
+            inquiry.request = .stateDigests(at: index, after: after, includesOrder: false)
             return .cluster(.replica(inquiry))
         }
-        guard case .shard(var question) = self else { return version < FormatVersion.third ? traced(by: nil) : self }
-        guard question.keyWindow == nil else { return nil }
-        question.requestKey = nil
-        if version < FormatVersion.third { question.workFilter = nil }
-        return .shard(question)
+        if case .shard(let question) = self { return question.spoken(in: version).map(Request.shard) }
+        return version < FormatVersion.third ? traced(by: nil) : self
     }
 }
 

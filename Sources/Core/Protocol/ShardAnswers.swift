@@ -147,30 +147,6 @@ public struct ShardWork: Codable, Hashable, Sendable {
     }
 }
 
-extension WorkFilter {
-    func write(to writer: inout ByteWriter) {
-        switch self {
-        case .outbox: writer.write(UInt8(0))
-        case .timers(let entity):
-            writer.write(UInt8(1))
-            writer.writeShort(entity)
-        case .flow(let entity, let index):
-            writer.write(UInt8(2))
-            writer.writeShort(entity)
-            writer.write(index.rawValue)
-        }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.read(UInt8.self) {
-        case 0: self = .outbox
-        case 1: self = .timers(of: try reader.readShortString())
-        case 2: self = .flow(of: try reader.readShortString(), try reader.readIndex())
-        case let other: throw MalformedBytes("a shard's work cannot be filtered by \(other)")
-        }
-    }
-}
-
 /// Where the erasure of an entity stands in its shard's log.
 public struct ErasureReceipt: Codable, Hashable, Sendable {
     public var index: LogIndex

@@ -14,11 +14,14 @@ package struct ShardKeys: Codable, Hashable, Sendable {
     }
 }
 
-/// Asks a shard to remember idempotency keys for another time. From wire version 4 on.
+/// Asks a shard to remember idempotency keys for another time. From format floor 4 on.
 package struct KeyWindowChange: Hashable, Sendable {
     package var seconds: Int64
     /// Whether a longer window that was set before stays.
     package var keepsLonger: Bool
+
+    /// For `Failure.needsFinalize`: older nodes would forget keys earlier.
+    package static let feature = "setting how long keys are remembered"
 
     /// - Throws: `.malformed` outside of `Limits.keyWindowSeconds`.
     package init(seconds: Int64, keepsLonger: Bool) throws(Failure) {
@@ -29,24 +32,4 @@ package struct KeyWindowChange: Hashable, Sendable {
         }
         (self.seconds, self.keepsLonger) = (seconds, keepsLonger)
     }
-
-    func write(to writer: inout ByteWriter) {
-        writer.write(seconds)
-        writer.write(keepsLonger)
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        let (seconds, keepsLonger) = (try reader.read(Int64.self), try reader.readBool())
-        do throws(Failure) { try self.init(seconds: seconds, keepsLonger: keepsLonger) } catch {
-            throw MalformedBytes(error.message)
-        }
-    }
-}
-
-extension Failure {
-    package static let keyWindowNeedsFinalize = Failure(
-        Code("format-holdout"),
-        "the time for which keys are remembered cannot be set while the cluster allows nodes of an older release, which "
-            + "would forget them earlier. Nothing was changed. Upgrade every node, run `holdfast cluster finalize`, and "
-            + "try again")
 }

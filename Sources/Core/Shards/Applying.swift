@@ -83,13 +83,7 @@ extension ShardMachine {
         _ record: EntryRecord, of entry: Entry, _ beforeEvents: ([UInt8]) -> Void
     ) throws(MalformedBytes) -> Applied? {
         if record.entity.isEmpty {
-            follow(record.details, record.recordedAt)
-            try perform(record.details, of: [], at: record.recordedAt)
-            if forms.follow(metadata: record.details?.metadata ?? []) {
-                compareCode()
-            } else if record.details?.actions.isEmpty ?? false {
-                comparisonPoint = entry.index
-            }
+            try applyShardEntry(record, at: entry.index)
             return nil
         }
         let outcome = try RecordedOutcome.decoded(from: record)
@@ -121,6 +115,18 @@ extension ShardMachine {
         try perform(record.details, of: record.entity, at: record.recordedAt)
         remember(record.request, of: record.entity, reply, recordedAt: record.recordedAt)
         return Applied(entity: record.entity, reply: reply)
+    }
+
+    private mutating func applyShardEntry(_ record: EntryRecord, at index: LogIndex) throws(MalformedBytes) {
+        let serving = version
+        follow(record.details, record.recordedAt)
+        try perform(record.details, of: [], at: record.recordedAt)
+        guard let details = record.details else { return }
+        switch ShardEntry(details, serving: serving) {
+        case .form: if forms.follow(metadata: details.metadata) { compareCode() }
+        case .aging, .comparisonPoint, .activation: comparisonPoint = index
+        case .actions: break
+        }
     }
 
     private mutating func follow(_ details: EntryRecord.Details?, _ recordedAt: WallTime) {

@@ -207,8 +207,8 @@ extension ShardMachine {
     static func quarantined(_ entity: [UInt8], _ reason: String) -> Failure {
         Failure(
             .quarantined,
-            "\(String(decoding: entity, as: UTF8.self)) has what this version of the program cannot read: \(reason). Its events are kept, and a "
-                + "version that can read them will go on with it")
+            "this version of the program cannot read the stored data of \(String(decoding: entity, as: UTF8.self)): "
+                + "\(reason). Its events are kept, and a version that can read them will serve it again")
     }
 
     /// Call it once the last decision's record is in the log.
@@ -250,7 +250,7 @@ struct Proposal: Sendable {
 struct Proposals: Sendable {
     private(set) var queue: Deque<Logged> = []
     private var sessions: [UInt64: ClientProposals] = [:]
-    /// Nil until a request may be a retry, which is rare, and again once the queue is empty.
+    /// Pending proposals by request number. Built only for retries, which are rare, and dropped when the queue is empty.
     private var numbered: [Numbered: ProposedRequest]?
     private var keys: [KeyTable.Key: ProposedRequest] = [:]
 

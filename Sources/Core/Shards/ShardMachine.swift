@@ -59,7 +59,7 @@ public struct ShardMachine: Sendable {
     package internal(set) var codeID: UInt32 = 0
     /// Entities whose replicas have different states after the same events and the same code version.
     public internal(set) var quarantines: Set<[UInt8]>
-    /// The newest record without an entity or actions: every replica takes a checkpoint there, to compare states.
+    /// The newest entry at which every replica takes a checkpoint, to compare states; see `ShardEntry`.
     public internal(set) var comparisonPoint = LogIndex.zero
     var tombstones: TombstoneTable
     /// The key of the hashes in the shard's first erasures, until one of them is committed.
@@ -222,42 +222,6 @@ public struct ShardMachine: Sendable {
         return LoadRequest(
             entity: entity, wantsState: wantsState, key: nil, checkpoint: writtenCheckpoint, isRebuild: isRebuild,
             origin: (isRebuild ? partlyRebuilt[entity]?.revision : nil) ?? tombstones.origin(of: entity))
-    }
-}
-
-/// Records that concern the shard and no entity.
-extension ShardMachine {
-    /// A record that only advances the shard's age, if half of the room for request ids is used, it frees some, and none
-    /// was requested since; nil otherwise.
-    ///
-    /// Without it, a shard that refuses all commands for lack of room would never append the entry that makes room.
-    /// - Returns: the payload of an entry of type `.record`, to be appended unchanged.
-    public mutating func agingRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8]? {
-        clock.read(at: instant, wall: wall)
-        guard keys.count >= settings.keysMax(floor: FormatVersion.oldest) / 2,
-            keys.timeUntilRoom(at: clock.reading) == .zero,
-            agedFor != keys.forgottenThrough
-        else { return nil }
-        agedFor = keys.forgottenThrough
-        return record(wall: wall, at: instant, salt: salt)
-    }
-
-    /// A record that only activates a version of the kind's code.
-    /// - Returns: the payload of an entry of type `.record`, to be appended unchanged.
-    public mutating func versionRecord(_ version: UInt32, wall: WallTime, at instant: Instant, salt: UniqueID)
-        -> [UInt8]
-    {
-        record(wall: wall, at: instant, salt: salt, version: version)
-    }
-
-    mutating func record(
-        wall: WallTime, at instant: Instant, salt: UniqueID, metadata: [UInt8] = [], actions: [UInt8] = [],
-        version: UInt32? = nil
-    ) -> [UInt8] {
-        clock.read(at: instant, wall: wall)
-        let details = EntryRecord.Details(
-            age: clock.reading, version: version ?? runtime.version, salt: salt, metadata: metadata, actions: actions)
-        return EntryRecord(at: clock.time, details: details).encoded()
     }
 }
 

@@ -7,7 +7,8 @@ extension KindQuestions {
     /// - Parameter query: `where`, `prefix`, and the values for `sum`, `min` and `max`.
     package func aggregate(_ query: ListQuery) async throws(Failure) -> AggregateDocument {
         var total = Aggregate()
-        try await scan(query.merging([.count: "1"]) { $1 }, limit: 1) { (_, page) throws(Failure) in
+        let result = ListResult.aggregate(sum: query[.sum] ?? "", min: query[.min] ?? "", max: query[.max] ?? "")
+        try await scan(EntitySelection(query, as: result, limit: 1)) { (_, page) throws(Failure) in
             guard let part = page.aggregate else { throw Failure.unexpectedAnswer }
             total.add(part)
         }
@@ -26,8 +27,10 @@ extension KindQuestions {
 
     /// The first entities in the order of the query's `order-by`.
     func first(_ limit: Int, of query: ListQuery) async throws(Failure) -> [ListedEntity] {
-        var ranking = Ranking(ListOrder(query[.order] ?? ""), limit: limit)
-        try await scan(query, limit: limit) { (_, page) throws(Failure) in
+        let order = query[.order] ?? ""
+        var ranking = Ranking(ListOrder(order), limit: limit)
+        let selection = EntitySelection(query, as: .ranking(order: order), limit: UInt32(clamping: limit))
+        try await scan(selection) { (_, page) throws(Failure) in
             guard let keys = page.keys, keys.count == page.entities.count else { throw Failure.unexpectedAnswer }
             for item in zip(keys, page.entities) { ranking.add(item) }
             if ranking.bytes > Self.rankingBytesMax { ranking.trim() }
@@ -47,7 +50,7 @@ extension KindQuestions {
 
     /// Passes every page of every shard to `take`. A page begins after an id, so each entity is seen once, also if its
     /// shard changes owners in between.
-    func scan(_ query: ListQuery, limit: Int, take: (_ shard: Int, EntityPage) throws(Failure) -> Void)
+    func scan(_ selection: EntitySelection, take: (_ shard: Int, EntityPage) throws(Failure) -> Void)
         async throws(Failure)
     {
         var cursors = (0..<shards).map { (shard: $0, after: [UInt8]()) }
@@ -56,7 +59,7 @@ extension KindQuestions {
             let asked = Array(cursors.prefix(Self.shardsAtOnce))
             cursors.removeFirst(asked.count)
             let pages = await concurrently(asked) { (cursor) async throws(Failure) in
-                try await page(of: query, in: cursor.shard, after: cursor.after, limit: limit)
+                try await page(of: selection, in: cursor.shard, after: cursor.after)
             }
             for (cursor, result) in zip(asked, pages) {
                 let page = try result.get()

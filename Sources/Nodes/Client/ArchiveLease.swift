@@ -194,7 +194,7 @@ extension ClusterAccess {
     package func ask(_ request: ArchiveRequest, _ timeout: Duration = .seconds(10)) async throws(Failure)
         -> ArchiveAnswer
     {
-        let response = await perform(.cluster(.directory((try? JSON.encode(request)) ?? [])), timeout: timeout)
+        let response = await perform(DirectoryRequest.archive(request).request, timeout: timeout)
         // A coordinator of release 0.3 does not know the request.
         if case .failed(let failed) = response, failed.failure.code == .malformed {
             let refusal = DirectoryRefusal.archiveNeedsFormat

@@ -111,15 +111,11 @@ extension KindQuestions {
             throw Failure(.malformed, "erasing many entities needs a prefix or a condition; nothing was erased")
         }
         // An owner of release 0.3 cannot check an entity's revision before it erases it.
-        guard try await format() >= FormatVersion.fourth else {
-            throw Failure(
-                Failure.Code("format-holdout"),
-                "erasing many entities needs `holdfast cluster finalize` first; nothing was erased")
-        }
+        try await requireFinalized(for: "erasing many entities")
         var erasure = BulkErasure(questions: self)
         var count = 0
-        let query: ListQuery = [.prefix: prefix, .condition: condition, .revisions: "1"]
-        try await scan(query, limit: Int(EntitySelection.limitMax)) { shard, page in
+        let query: ListQuery = [.prefix: prefix, .condition: condition]
+        try await scan(EntitySelection(query, as: .revisions, limit: EntitySelection.limitMax)) { shard, page in
             count += page.entities.count
             if count <= expected ?? .max { erasure.entities += page.entities.map { ($0.id, $0.revision, shard) } }
         }

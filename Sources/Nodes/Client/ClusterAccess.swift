@@ -111,15 +111,18 @@ extension ClusterAccess {
     public func change(_ command: DirectoryCommand, timeout: Duration = .seconds(10)) async throws(Failure)
         -> ClusterMap
     {
-        let body: [UInt8]
-        do throws(JSONError) { body = try JSON.encode(DirectoryChange(command, request: .random())) } catch {
-            throw Failure(.malformed, "the change cannot be written as JSON: \(error)")
-        }
-        return try await document(.directory(body), timeout)
+        let change = DirectoryRequest.change(DirectoryChange(command, request: .random()))
+        return try await perform(change.request, timeout: timeout).decoded()
     }
 
     private func document<D: Decodable>(_ request: ClusterRequest, _ timeout: Duration) async throws(Failure) -> D {
         try await perform(.cluster(request), timeout: timeout).decoded()
+    }
+
+    /// For features that need format floor 4.
+    /// - Throws: `Failure.needsFinalize` while the cluster allows nodes of release 0.3.
+    package func requireFinalized(for feature: String, timeout: Duration) async throws(Failure) {
+        try await status(timeout: timeout).requireFinalized(for: feature)
     }
 
     /// Timers that were due before the cluster was restored from a backup, and wait for an operator; nil if there are
@@ -130,7 +133,7 @@ extension ClusterAccess {
         for line in status.shards where line.owner != nil {
             guard let shard = ShardID(line.shard) else { continue }
             let question = ShardQuestion(
-                kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
+                kind: shard.kind, shard: UInt32(shard.number), .read(.status))
             let code: ShardCode? = try? await perform(.shard(question), timeout: timeout).decoded()
             if let suspended = code?.heldTimers { sum = sum + suspended }
         }
@@ -269,5 +272,11 @@ extension Response {
         do { return try decode(body) } catch {
             throw Failure(.unreadableReply, "the node's answer is not a \(Value.self): \(error)")
         }
+    }
+}
+
+extension ClusterStatus {
+    func requireFinalized(for feature: String) throws(Failure) {
+        guard format ?? 0 >= FormatVersion.fourth else { throw .needsFinalize(feature) }
     }
 }

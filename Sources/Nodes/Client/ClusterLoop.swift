@@ -190,11 +190,12 @@ final class ClusterLoop: CallCarrier {
     }
 
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
-        guard let link = choose(request, shard), let request = request.spoken(in: link.version) else { return false }
+        guard let link = choose(request, shard) else { return false }
+        guard let request = request.spoken(in: link.version) else { return refuse(request, correlation, for: link) }
         // The frame and another request of the largest size would exceed the limit.
         if link.frame.count + request.bytesMax > settings.clientFrameBytesMax { enqueue(frameOf: link) }
         link.frame.write(correlation)
-        link.frame.write(request)
+        link.frame.write(request, version: link.version)
         let slot = CallTable.slot(of: correlation)
         while attempts.count <= slot { attempts.append(nil) }
         attempts[slot] = (correlation, link)
@@ -203,6 +204,16 @@ final class ClusterLoop: CallCarrier {
         } else {
             flushSoon()
         }
+        return true
+    }
+
+    /// Answers a list that the shard's owner is too old for. Other requests wait for a connection that can carry them.
+    /// - Returns: whether it has answered.
+    private func refuse(_ request: Request, _ correlation: UInt64, for link: NodeLink) -> Bool {
+        guard case .shard(let question) = request, link === ownerLink(of: group(of: request)),
+            let refusal = question.refusal(in: link.version)
+        else { return false }
+        calls.answered(correlation, .failed(refusal))
         return true
     }
 

@@ -79,10 +79,9 @@ extension ShardWork {
         var found: [ShardWork] = []
         var last: UInt64 = 0
         while found.count < limit {
-            var question = ShardQuestion(
+            let question = ShardQuestion(
                 kind: shard.kind, shard: UInt32(clamping: shard.number),
-                topic: .work(after: last, isParkedOnly: isParkedOnly))
-            question.workFilter = filter
+                .read(.work(after: last, isParkedOnly: isParkedOnly, filter: filter)))
             let page: [ShardWork] = try await ask(.shard(question)).decoded()
             found += page.filter { $0.passes(filter) && isWanted($0) }.prefix(limit - found.count)
             guard page.count >= pageMax, let end = page.last else { break }

@@ -24,13 +24,9 @@ extension ClusterAccess {
     /// - Throws: the first shard's failure, and how many have changed all the same.
     package func changeKeyWindow(of kind: String, _ change: KeyWindowChange, timeout: Duration) async throws(Failure) {
         let questions = try await questions(about: kind, timeout: timeout)
-        guard try await status(timeout: timeout).format ?? 0 >= FormatVersion.fourth else {
-            throw .keyWindowNeedsFinalize
-        }
+        try await requireFinalized(for: KeyWindowChange.feature, timeout: timeout)
         let results = await questions.concurrently(Array(0..<questions.shards)) { (shard) async throws(Failure) in
-            var question = ShardQuestion(kind: kind, shard: UInt32(shard), topic: .code)
-            question.keyWindow = change
-            _ = try await perform(.shard(question), timeout: timeout).body()
+            _ = try await questions.perform(.setKeyWindow(change), in: shard).body()
         }
         let failures = results.compactMap { if case .failure(let failure) = $0 { failure } else { nil } }
         guard var failure = failures.first else { return }

@@ -25,7 +25,7 @@ package struct KindQuestions: Sendable {
         while true {
             let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
             if let record = map.kinds.first(where: { $0.name == kind }) { return (map.cluster, record.shards) }
-            let question = ShardQuestion(kind: kind, shard: 0, topic: .events(EventSelection(start: .end, limit: 0)))
+            let question = ShardQuestion(kind: kind, shard: 0, .read(.events(EventSelection(start: .end, limit: 0))))
             if case .failed(let failure) = await ask(.shard(question)) { throw failure.failure }
             // Another node knows the kind, so this one will in a moment.
             do { try await Task.sleep(for: .milliseconds(10)) } catch {
@@ -90,7 +90,7 @@ package struct KindQuestions: Sendable {
     package func codes() async -> [(shard: ShardID, code: Result<ShardCode, Failure>)] {
         // In parallel, as each shard without an owner takes the whole time-out.
         let codes = await concurrently(Array(0..<shards)) { (shard) async throws(Failure) -> ShardCode in
-            try await response(shard, .code).decoded()
+            try await response(shard, .status).decoded()
         }
         return codes.enumerated().map { (ShardID(kind: kind, number: $0), $1) }
     }
@@ -101,7 +101,7 @@ package struct KindQuestions: Sendable {
     package func activate(_ version: UInt32) async throws(Failure) {
         for isDryRun in [true, false] {
             for shard in 0..<shards {
-                _ = try await response(shard, .activate(version: version, isDryRun: isDryRun)).body()
+                _ = try await perform(.activate(version: version, isDryRun: isDryRun), in: shard).body()
             }
         }
     }
@@ -109,7 +109,7 @@ package struct KindQuestions: Sendable {
     /// Makes every replica of a shard take a checkpoint at one entry.
     /// - Returns: its index.
     package func checkpointReplicas(of shard: Int) async throws(Failure) -> LogIndex {
-        LogIndex(try await response(shard, .mark).decoded() as UInt64)
+        LogIndex(try await perform(.checkpointReplicas, in: shard).decoded() as UInt64)
     }
 
     /// Retries a parked item, or drops an item.
@@ -118,7 +118,7 @@ package struct KindQuestions: Sendable {
             throw Failure(
                 .malformed, "“\(kind)” has \(counted(shards, "shard")), from 0 on; there is no shard \(shard)")
         }
-        _ = try await response(shard, .settle(work: number, isDropped: isDropped)).body()
+        _ = try await perform(.settle(work: number, isDropped: isDropped), in: shard).body()
     }
 
     /// Retries everything that waits for an operator.
@@ -146,9 +146,13 @@ package struct KindQuestions: Sendable {
     }
 
     package func response(
-        _ shard: Int, _ topic: ShardQuestion.Topic, _ consistency: ReadConsistency = .linearizable
+        _ shard: Int, _ read: ShardRead, _ consistency: ReadConsistency = .linearizable
     ) async -> Response {
-        await ask(.shard(ShardQuestion(kind: kind, shard: UInt32(shard), topic: topic, consistency: consistency)))
+        await ask(.shard(ShardQuestion(kind: kind, shard: UInt32(shard), .read(read), consistency: consistency)))
+    }
+
+    func perform(_ operation: ShardOperation, in shard: Int) async -> Response {
+        await ask(.shard(ShardQuestion(kind: kind, shard: UInt32(shard), .operation(operation))))
     }
 
     /// Runs `body` for all items at once, and returns the results in the items' order.
@@ -202,15 +206,14 @@ extension KindQuestions {
     func erase(_ entity: [UInt8], in shard: Int, traces: [UInt8], key: String? = nil, ifRevision: UInt64? = nil)
         async throws(Failure) -> ErasureReceipt
     {
-        var question = ShardQuestion(kind: kind, shard: UInt32(shard), topic: .erase(entity, traces: traces))
-        (question.requestKey, question.expectedRevision) = (key.map { Array($0.utf8) }, ifRevision)
-        return try await ask(.shard(question)).decoded()
+        let request = ErasureRequest(
+            entity: entity, traces: traces, key: key.map { Array($0.utf8) }, expectedRevision: ifRevision)
+        return try await perform(.erase(request), in: shard).decoded()
     }
 
-    /// The cluster's format floor.
-    func format() async throws(Failure) -> UInt32 {
-        let status: ClusterStatus = try await ask(.cluster(.status)).decoded()
-        return status.format ?? 0
+    /// As `ClusterAccess.requireFinalized(for:timeout:)`.
+    func requireFinalized(for feature: String) async throws(Failure) {
+        try (await ask(.cluster(.status)).decoded() as ClusterStatus).requireFinalized(for: feature)
     }
 
     /// The progress of an erasure.
@@ -220,7 +223,8 @@ extension KindQuestions {
     {
         let end = ContinuousClock.now + patience
         while true {
-            let progress: ErasureProgress = try await response(shard.number, .erasure(at: receipt.index)).decoded()
+            let progress: ErasureProgress = try await response(shard.number, .erasureProgress(at: receipt.index))
+                .decoded()
             guard !progress.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return progress }
             try? await Task.sleep(for: .milliseconds(20))
         }

@@ -205,10 +205,10 @@ extension KindQuestions {
         var last = cursor
         while cursor.shard < shards {
             // One more than wanted, to know whether there are more.
-            let wanted = limit - page.entities.count + 1
+            let selection = EntitySelection(query, limit: UInt32(clamping: limit - page.entities.count + 1))
             let found: EntityPage
             do throws(Failure) {
-                found = try await self.page(of: query, in: cursor.shard, after: cursor.id, limit: wanted)
+                found = try await self.page(of: selection, in: cursor.shard, after: cursor.id)
             } catch {
                 // Return what has been found; the next page reports the error.
                 guard !page.entities.isEmpty, error.code != .badExpression else { throw error }
@@ -236,18 +236,13 @@ extension KindQuestions {
     }
 
     /// One page from a shard's owner.
-    func page(of query: ListQuery, in shard: Int, after: [UInt8], limit: Int) async throws(Failure) -> EntityPage {
-        guard !ListParameter.packed.contains(where: { query[$0]?.utf8.contains(0) ?? false }) else {
+    func page(of selection: EntitySelection, in shard: Int, after: [UInt8]) async throws(Failure) -> EntityPage {
+        guard !selection.expressions.contains(where: { $0.utf8.contains(0) }) else {
             throw Failure(.badExpression, "the expression cannot be used: it has a zero byte in it")
         }
-        let selection = EntitySelection(query, after: after, limit: UInt32(clamping: limit))
-        do throws(Failure) { return try await entities(in: shard, selection) } catch {
-            // An older owner takes the parameters that it does not know as a part of the last one that it knows.
-            guard error.code == .badExpression, error.message.contains("it has a zero byte") else { throw error }
-            let isSelect = selection.query.keys.allSatisfy { $0 == .condition || $0 == .select }
-            let release = isSelect ? "0.2, which has no `select`" : "0.3 or older, which cannot sort or aggregate"
-            throw Failure(.badExpression, "the owner of \(kind)/\(shard) runs release \(release): upgrade it first")
-        }
+        var selection = selection
+        selection.after = after
+        return try await entities(in: shard, selection)
     }
 
     /// After this time a page ends with what it has.

@@ -1,7 +1,6 @@
 internal import Foundation
 package import HoldfastDirectory
 package import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 
@@ -32,7 +31,7 @@ extension ClusterAccess {
     package func acts(timeout: Duration) async throws(Failure) -> [OperatorAct] { try await ask(.listActs, timeout) }
 
     private func ask<D: Decodable>(_ request: OperatorLogRequest, _ timeout: Duration) async throws(Failure) -> D {
-        let response = await perform(.cluster(.directory((try? JSON.encode(request)) ?? [])), timeout: timeout)
+        let response = await perform(DirectoryRequest.operatorLog(request).request, timeout: timeout)
         if case .listActs = request, case .failed(let failed) = response, failed.outcome == .unknown {
             throw Failure(.timedOut, "no coordinator answered before the deadline")
         }

@@ -53,7 +53,7 @@ package struct PastState {
         // All its events are trimmed, so they are not later than the shard's oldest one. That holds only on one
         // replica, and unless the entity is erased meanwhile.
         let question = ShardQuestion(
-            kind: kind, shard: now.shard, topic: .events(EventSelection(start: .oldest, limit: 1)))
+            kind: kind, shard: now.shard, .read(.events(EventSelection(start: .oldest, limit: 1))))
         let page = try await channel.perform(.shard(question), timeout: timeout).decoded(by: FeedPage.init(encoded:))
         let after = try await current()
         guard after.term == now.term, after.revision == now.revision else {

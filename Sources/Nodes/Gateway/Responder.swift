@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import HoldfastClient
 internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastTransport
@@ -171,7 +172,9 @@ final class Responder: Sendable {
 
     static func checkUnreserved(_ kind: String) throws(Failure) {
         guard StableName.isReserved(kind) else { return }
-        throw Failure(.unknownKind, "“\(kind)” is the cluster's own; GET /v1/consumers shows what it keeps")
+        let hint = kind == ConsumerRecord.kind ? "; GET /v1/consumers shows what it keeps" : ""
+        throw Failure(
+            .unknownKind, "“\(kind)” is reserved for the cluster's own records, which HTTP does not serve" + hint)
     }
 
     /// `OPTIONS` gets the allowed methods as an answer, other methods as an error (RFC 9110 §9.3.7).

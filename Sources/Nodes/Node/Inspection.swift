@@ -13,7 +13,7 @@ extension ClusterAccess {
     public func replicaStatus(
         of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> ReplicaStatus {
-        try await ask(group, node, .standing, timeout).decoded()
+        try await ask(group, node, .status, timeout).decoded()
     }
 
     /// Committed entries `from...through`, or as many of them as fit in a page.
@@ -37,7 +37,8 @@ extension ClusterAccess {
     package func states(
         of group: GroupID, on node: NodeID, at index: LogIndex, after entity: [UInt8], timeout: Duration = .seconds(10)
     ) async throws(Failure) -> StateDigests {
-        try await ask(group, node, .states(at: index, after: entity), timeout).decoded(by: StateDigests.init(encoded:))
+        try await ask(group, node, .stateDigests(at: index, after: entity, includesOrder: true), timeout).decoded(
+            by: StateDigests.init(encoded:))
     }
 
     /// The node's newest durable checkpoint of the group: its log position, and `ShardCheckpoint.encoded()`.
@@ -61,7 +62,7 @@ extension ClusterAccess {
     public func fence(
         _ group: GroupID, on node: NodeID, backup: UInt64, milliseconds: UInt32, timeout: Duration
     ) async throws(Failure) -> FencePoint {
-        try await ask(group, node, .hold(cut: backup, milliseconds: milliseconds), timeout).decoded()
+        try await ask(group, node, .fence(backup: backup, milliseconds: milliseconds), timeout).decoded()
     }
 
     /// Ends the pause that `fence` began.
@@ -69,7 +70,7 @@ extension ClusterAccess {
     public func liftFence(_ group: GroupID, on node: NodeID, backup: UInt64, timeout: Duration) async throws(Failure)
         -> FencePoint
     {
-        try await ask(group, node, .release(cut: backup), timeout).decoded()
+        try await ask(group, node, .liftFence(backup: backup), timeout).decoded()
     }
 
     /// The former name of `replicaStatus`.
@@ -97,11 +98,9 @@ extension ClusterAccess {
     }
 
     private func ask(
-        _ group: GroupID, _ node: NodeID, _ question: ReplicaInquiry.Question, _ timeout: Duration
+        _ group: GroupID, _ node: NodeID, _ request: ReplicaRequest, _ timeout: Duration
     ) async -> Response {
-        var inquiry = ReplicaInquiry(node: node, group: group, question: question)
-        if case .states = question { inquiry.includesOrder = true }
-        return await perform(.cluster(.replica(inquiry)), timeout: timeout)
+        await perform(.cluster(.replica(ReplicaInquiry(node: node, group: group, request))), timeout: timeout)
     }
 }
 
@@ -160,9 +159,35 @@ package struct RebuiltStates: Sendable {
     /// Nodes that have rebuilt all of theirs.
     package var nodes: Set<NodeID> = []
     /// Why the other nodes have not.
-    package var pending: [NodeID: String] = [:]
+    package var pending: [NodeID: String] {
+        obstacles.mapValues { $0.map(\.description).joined(separator: ", and ") }
+    }
+    fileprivate var obstacles: [NodeID: [Obstacle]] = [:]
     /// Whether a node has changed a state, or may have.
     fileprivate var mayHaveChanged = false
+
+    /// Why a node has not rebuilt everything. Its description follows “node 3 ”.
+    fileprivate enum Obstacle: CustomStringConvertible {
+        case unreachable
+        case eventsTrimmed(entity: String)
+        case unconfirmed(Failure.Code)
+        case refused(message: String)
+        case quarantined(entity: String)
+
+        var code: Failure.Code { if case .eventsTrimmed = self { .eventsTrimmed } else { .unavailable } }
+
+        var description: String {
+            switch self {
+            case .unreachable: "cannot be reached"
+            case .eventsTrimmed(let entity):
+                "keeps the state of “\(entity)” as it is, as some of its events are trimmed"
+            case .unconfirmed(let code): "has not confirmed it (\(code)), and may still finish it"
+            case .refused(let message): "has not: \(message)"
+            case .quarantined(let entity):
+                "keeps “\(entity)” in quarantine until all its replicas are up, equal and readable"
+            }
+        }
+    }
 }
 
 extension ClusterAccess {
@@ -183,25 +208,21 @@ extension ClusterAccess {
             let number = id.shard(of: questions.shards)
             try await rebuild([id.bytes], in: ShardID(kind: kind, number: number), status, &found, timeout)
             shards = number..<number + 1
-            guard found.entities > 0 || !found.pending.isEmpty else {
+            guard found.entities > 0 || !found.obstacles.isEmpty else {
                 throw Failure(.notFound, "nothing is known of “\(entity)”: there is nothing to rebuild")
             }
         } else {
             for number in shards { try await rebuildAll(in: number, questions, status, &found, timeout) }
         }
-        if found.nodes.isEmpty, let first = found.pending.min(by: { $0.key < $1.key }) {
+        if found.nodes.isEmpty, let node = found.obstacles.keys.min(), let obstacle = found.obstacles[node]?.first {
             let result = found.mayHaveChanged ? "no node has confirmed the whole rebuild" : "nothing was rebuilt"
-            throw Failure(
-                first.value.contains(Self.trimmed) ? .eventsTrimmed : .unavailable,
-                "\(result): node \(first.key) \(first.value)")
+            throw Failure(obstacle.code, "\(result): node \(node) \(obstacle)")
         }
         for number in shards {
-            guard let code: ShardCode = try? await questions.response(number, .code).decoded(),
+            guard let code: ShardCode = try? await questions.response(number, .status).decoded(),
                 let kept = code.quarantined.first(where: { entity?.utf8.elementsEqual($0.entity.utf8) ?? true })
             else { continue }
-            found.pending[code.owner] =
-                (found.pending[code.owner].map { $0 + ", and " } ?? "")
-                + "keeps “\(kept.entity)” in quarantine until all its replicas are up, equal and readable"
+            found.obstacles[code.owner, default: []].append(.quarantined(entity: kept.entity))
         }
         return found
     }
@@ -235,16 +256,16 @@ extension ClusterAccess {
         let nodes = (state.voters + state.learners).sorted()
         for node in nodes.filter({ $0 != state.owner }) + nodes.filter({ $0 == state.owner }) {
             if silent.contains(node) {
-                found.pending[node] = "cannot be reached"
+                found.obstacles[node] = [.unreachable]
                 continue
             }
-            let response = await ask(state.group, node, .remake(entities), timeout)
+            let response = await ask(state.group, node, .rebuild(entities), timeout)
             do throws(Failure) {
                 let report: RebuildReport = try response.decoded()
                 most = max(most, report.remade)
                 if report.remade > 0 { found.mayHaveChanged = true }
                 if let first = report.kept.first {
-                    found.pending[node] = "keeps the state of “\(first)” as it is, as \(Self.trimmed)"
+                    found.obstacles[node] = [.eventsTrimmed(entity: first)]
                 } else if report.remade > 0 {
                     found.nodes.insert(node)
                 }
@@ -255,16 +276,12 @@ extension ClusterAccess {
                         failure.outcome == .unknown || error.code == .timedOut
                     } else { true }
                 if isOpen { found.mayHaveChanged = true }
-                found.pending[node] =
-                    isOpen
-                    ? "has not confirmed it (\(error.code)), and may still finish it" : "has not: \(error.message)"
+                found.obstacles[node] = [isOpen ? .unconfirmed(error.code) : .refused(message: error.message)]
             }
         }
         found.entities += most
-        found.nodes.subtract(found.pending.keys)
+        found.nodes.subtract(found.obstacles.keys)
     }
-
-    private static var trimmed: String { "some of its events are trimmed" }
 }
 
 extension Failure.Code {

@@ -167,8 +167,8 @@ package struct TrimmingPause {
         await withDiscardingTaskGroup { group in
             for node in nodes {
                 group.addTask {
-                    var inquiry = ReplicaInquiry(node: node, group: .directory, question: .standing)
-                    inquiry.trimPause = ReplicaInquiry.TrimPause(backup: backup, milliseconds: milliseconds)
+                    let pause = ReplicaInquiry.TrimPause(backup: backup, milliseconds: milliseconds)
+                    let inquiry = ReplicaInquiry(node: node, group: .directory, .pauseTrimming(pause))
                     _ = await cluster.perform(.cluster(.replica(inquiry)), timeout: .seconds(2))
                 }
             }

@@ -141,7 +141,8 @@ struct HistoryCheck<E: Entity>: Sendable {
                         "\(seen.summary) was answered \(text(json)) at revision \(revision); it is \(text(answer))")
                 } else if let other = earlierAnswers.updateValue(json, forKey: seen.message), other != json {
                     history.findings.append(
-                        "\(seen.summary) was answered \(text(json)) and \(text(other)) at revision \(revision), and \(text(answer)) is today's"
+                        "\(seen.summary) got both \(text(json)) and \(text(other)) at revision \(revision); "
+                            + "the current code answers \(text(answer))"
                     )
                 }
             }

@@ -330,7 +330,7 @@ public final class EntityTester<E: Entity> {
                     order: order, due: kept ?? scheduled ?? context.now + .milliseconds(order.after))
             case .cancel(let name): armed[name] = nil
             // Only shards create the other actions.
-            case .done, .park, .retry, .drop, .lineage, .erase, .erasedKeys, .compareBytes, .rememberKeys, .quarantine,
+            case .done, .park, .retry, .drop, .restored, .erase, .erasedKeys, .compareBytes, .rememberKeys, .quarantine,
                 .release:
                 break
             }

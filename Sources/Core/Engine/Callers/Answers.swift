@@ -75,7 +75,7 @@ extension Engine {
             switch answer.content {
             case .response(let response): respond(to: answer.origin, response)
             case .history(let history): load(history, for: answer.origin, from: replica)
-            case .shard(let question): load(question, for: answer.origin, from: replica)
+            case .shard(let read): load(read, for: answer.origin, from: replica)
             }
         }
         replica.callers.confirm(waiting)
@@ -97,7 +97,7 @@ extension Engine {
             }
             count(failure)
         }
-        traces?.answered(origin, response)
+        spans?.answered(origin, response)
         switch origin.caller {
         case .none: return
         case .announcement: return announced(response)

@@ -168,9 +168,15 @@ extension Engine {
                 arrived: pending.arrived))
         var request = crashGuard.flagged(pending.request, now: now)
         if let parent = request.traceparent {
-            request = request.traced(by: traces?.startUntilAnswer("forward", of: pending) ?? parent)
+            request = request.traced(by: spans?.startUntilAnswer("forward", of: pending) ?? parent)
         }
-        request = request.spoken(in: peers[target]?.version ?? UInt16(FormatVersion.oldest)) ?? request
+        let version = peers[target]?.version ?? UInt16(FormatVersion.oldest)
+        if version < FormatVersion.fourth {
+            if case .shard(let question) = request, let refusal = question.refusal(in: version) {
+                return forwardedReply(id, .failed(refusal), from: target)
+            }
+            request = request.spoken(in: version) ?? request
+        }
         post(.forward(id: id, hops: pending.hops + 1, request), to: target)
     }
 

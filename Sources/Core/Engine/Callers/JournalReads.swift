@@ -22,7 +22,7 @@ public struct JournalRead: Sendable {
         case traces(of: [UInt8])
         /// With the entities that changed since the newest checkpoint, and those whose states are not shown.
         case list(EntitySelection, changed: [EntityRow], quarantined: Set<[UInt8]>)
-        // As in `ReplicaInquiry.Question`.
+        // As in `ReplicaRequest`.
         case entries(from: LogIndex, through: LogIndex)
         case digest(from: LogIndex, through: LogIndex)
         case checkpoint(offset: UInt64)
@@ -80,7 +80,7 @@ struct Watches {
 }
 
 extension Engine {
-    /// - Parameter includesOrder: as in `ReplicaInquiry`.
+    /// - Parameter includesOrder: as in `ReplicaRequest.stateDigests`.
     /// - Returns: the read's token.
     @discardableResult
     func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin, includesOrder: Bool = false)

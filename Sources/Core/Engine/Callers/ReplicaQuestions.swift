@@ -6,19 +6,20 @@ public import HoldfastRaft
 /// Answers to operators' tools. The shell reads what is on disk.
 extension Engine {
     func dispatch(_ pending: OpenRequest, _ inquiry: ReplicaInquiry) {
-        if case .remake = inquiry.question, inquiry.node != node, pending.hops == 0, isFit(inquiry.node) {
+        if case .rebuild = inquiry.request, inquiry.node != node, pending.hops == 0, isFit(inquiry.node) {
             return forward(pending, to: inquiry.node, of: inquiry.group)
         }
         guard inquiry.node == node, let replica = replica(inquiry.group), !replica.isInstalling else {
             return reject(pending, .noReplica(inquiry, on: node))
         }
         let committed = min(replica.raft.commit, replica.raft.durableIndex)
-        switch inquiry.question {
-        case .standing:
-            if let pause = inquiry.trimPause { pauseTrimming(pause) }
-            let status = ReplicaStatus(
-                term: replica.raft.term, isLeader: replica.servingTerm != nil, first: replica.raft.firstAvailable,
-                committed: committed)
+        let status = ReplicaStatus(
+            term: replica.raft.term, isLeader: replica.servingTerm != nil, first: replica.raft.firstAvailable,
+            committed: committed)
+        switch inquiry.request {
+        case .status: respond(to: pending.origin, .json(status))
+        case .pauseTrimming(let pause):
+            pauseTrimming(pause)
             respond(to: pending.origin, .json(status))
         // Only durable entries can be compared with the disk.
         case .entries(let from, let through) where from > .zero && from <= through && through <= committed:
@@ -28,13 +29,13 @@ extension Engine {
         case .entries(_, let through), .digest(_, let through):
             reject(pending, .notHere(through, committed: committed))
         case .checkpoint(let offset): read(.checkpoint(offset: offset), of: replica, for: pending.origin)
-        case .states(let index, let after):
+        case .stateDigests(let index, let after, let includesOrder):
             read(
-                .states(at: index, after: after), of: replica, for: pending.origin, includesOrder: inquiry.includesOrder
+                .states(at: index, after: after), of: replica, for: pending.origin, includesOrder: includesOrder
             )
-        case .remake(let entities): rebuild(entities, pending, replica)
-        case .hold(let backup, let milliseconds): fence(replica, for: backup, milliseconds, pending)
-        case .release(let backup): unfence(replica, for: backup, pending)
+        case .rebuild(let entities): rebuild(entities, pending, replica)
+        case .fence(let backup, let milliseconds): fence(replica, for: backup, milliseconds, pending)
+        case .liftFence(let backup): liftFence(of: replica, for: backup, pending)
         }
     }
 }
@@ -51,7 +52,7 @@ extension RequestFailure {
     fileprivate static func notHere(_ index: LogIndex, committed: LogIndex) -> RequestFailure {
         RequestFailure(
             .invalid, Failure.Code("not-here"),
-            "entry \(index) is not committed and on this disk: that goes to \(committed)")
+            "entry \(index) is unavailable; this replica is committed and flushed through \(committed)")
     }
 }
 
@@ -85,7 +86,7 @@ extension Engine {
 
     /// The answer waits for a quorum round that begins now, after every shard of the backup was fenced. If this node still
     /// leads in the same term, nobody else can have committed anything meanwhile.
-    func unfence(_ replica: Replica, for backup: UInt64, _ pending: OpenRequest) {
+    func liftFence(of replica: Replica, for backup: UInt64, _ pending: OpenRequest) {
         guard let fence = replica.fence, fence.backup == backup else {
             return refuseFence(pending, "its commands have resumed already")
         }

@@ -91,7 +91,7 @@ extension Engine {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let request = screen(command, pending, replica)
-        let span = command.traceparent.flatMap { traces?.start("decide", $0) }
+        let span = command.traceparent.flatMap { spans?.start("decide", $0) }
         crashGuard.willRun(command)
         let submission = replica.shard!.submit(
             request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
@@ -106,8 +106,8 @@ extension Engine {
                 replica.shard!.proposed(record, at: index, term: term)
                 if !reads.searches.isEmpty { noteForErasures(index, of: command.entity, in: replica) }
                 replica.callers.wait(forEntry: index, term, pending)
-                if let traces, let commit = traces.startUntilAnswer("commit", of: pending) {
-                    disk.after.spans.append(traces.start("flush", commit))
+                if let spans, let commit = spans.startUntilAnswer("commit", of: pending) {
+                    disk.after.spans.append(spans.start("flush", commit))
                 }
                 touch(replica)
             case .overloaded: reject(pending, .overloaded)
@@ -141,6 +141,11 @@ extension Engine {
         return UniqueID(high: entropy(), low: entropy())
     }
 
+    /// Appends an entry that concerns the whole shard; nil if that is not possible now.
+    func propose(_ entry: ShardEntry, in replica: Replica) -> (index: LogIndex, term: Term)? {
+        propose(replica.shard!.payload(of: entry, wall: time, at: now, salt: salt()), in: replica)
+    }
+
     /// Room is made when entries are applied, and if every request is refused there are none. So append one.
     private func makeRoom(in replica: Replica) {
         guard !disk.isImpaired, let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt()) else {
@@ -161,7 +166,9 @@ extension Engine {
             if let failure = erased(history, replica) { return reject(pending, failure) }
             return load(history, for: pending.origin, from: replica)
         }
-        if case .shard(let question) = pending.request { return load(question, for: pending.origin, from: replica) }
+        if case .shard(let question) = pending.request, case .read(let read) = question.content {
+            return load(read, for: pending.origin, from: replica)
+        }
         guard case .query(let query) = pending.request else { preconditionFailure("only reads are local") }
         ask(query, pending, replica, isLocal: true)
     }
@@ -205,9 +212,11 @@ extension Request {
         switch self {
         case .command, .query: return true
         case .shard(let question):
-            return switch question.topic {
-            case .events, .code, .traces, .erasure, .activate, .erasures: false
-            case .entities, .work, .settle, .erase, .mark: true
+            return switch question.content {
+            case .read(.entities), .read(.work): true
+            case .read(.events), .read(.status), .read(.traces), .read(.erasureProgress), .read(.erasures): false
+            case .operation(.settle), .operation(.erase), .operation(.checkpointReplicas): true
+            case .operation(.activate), .operation(.setKeyWindow): false
             }
         case .history, .cluster: return false
         }

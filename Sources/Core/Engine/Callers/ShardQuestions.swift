@@ -6,7 +6,7 @@ internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
 
-/// Lists of a shard's entities and pages of its events: the journal's data merged with newer data in memory.
+/// Requests about a whole shard. Lists and pages of events merge the journal's data with newer data in memory.
 extension Engine {
     func dispatch(_ pending: OpenRequest, _ question: ShardQuestion) {
         guard let kind = router.kinds[question.kind] else { return denyKind(question.kind, pending) }
@@ -17,28 +17,59 @@ extension Engine {
         dispatch(pending, to: GroupID(kind.firstGroup.rawValue + question.shard), isLocal: question.isLocal)
     }
 
-    /// This node leads the shard. For linearizable answers it first confirms that it still does.
+    /// This node leads the shard.
     func answer(_ question: ShardQuestion, _ pending: OpenRequest, _ replica: Replica) {
-        switch question.topic {
+        switch question.content {
+        case .read(let read): answer(read, pending, replica)
+        case .operation(let operation): perform(operation, pending, replica)
+        }
+    }
+
+    private func perform(_ operation: ShardOperation, _ pending: OpenRequest, _ replica: Replica) {
+        switch operation {
+        case .settle(let work, let isDropped): settleWork(pending, replica, work, isDropped: isDropped)
+        case .erase(let request): erase(request, pending, replica)
+        case .activate(let version, let isDryRun): activate(version, isDryRun: isDryRun, pending, replica)
+        case .checkpointReplicas: answerComparisonPoint(pending, replica)
+        case .setKeyWindow(let window): change(window, pending, replica)
+        }
+    }
+
+    /// The answers are linearizable, so this node first confirms that it still leads.
+    private func answer(_ read: ShardRead, _ pending: OpenRequest, _ replica: Replica) {
+        switch read {
         case .entities(let selection):
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
         case .traces where formatFloor >= FormatVersion.fourth:
             let position = ShardMachine.Traces(through: replica.applied.rawValue, entries: [], keys: [], first: .zero)
             return respondOnceConfirmed(.json(position), after: replica.applied, for: pending, in: replica)
         case .events, .traces: break
-        case .work(let after, let isParkedOnly):
-            return listWork(pending, replica, question.workFilter, after: after, isParkedOnly: isParkedOnly)
-        case .settle(let work, let isDropped): return settleWork(pending, replica, work, isDropped: isDropped)
-        case .code: return answerVersions(pending, replica)
-        case .erase(let entity, let traces): return erase(entity, traces, question, pending, replica)
-        case .erasure(let index): return answerErasureProgress(index, pending, replica)
-        case .activate(let version, let isDryRun): return activate(version, isDryRun: isDryRun, pending, replica)
-        case .mark: return answerComparisonPoint(pending, replica)
+        case .work(let after, let isParkedOnly, let filter):
+            return listWork(pending, replica, filter, after: after, isParkedOnly: isParkedOnly)
+        case .status: return answerStatus(pending, replica)
+        case .erasureProgress(let index): return answerErasureProgress(index, pending, replica)
         case .erasures(let first):
             return respondOnceConfirmed(
                 .json(replica.shard?.erasures(from: first)), after: replica.applied, for: pending, in: replica)
         }
-        respondOnceConfirmed(.shard(question), after: replica.applied, for: pending, in: replica)
+        respondOnceConfirmed(.shard(read), after: replica.applied, for: pending, in: replica)
+    }
+
+    private func answerStatus(_ pending: OpenRequest, _ replica: Replica) {
+        guard let shard = replica.shard else { return reject(pending, .notLeader) }
+        var entities = quarantine[replica.group]
+        for entity in shard.quarantines {
+            entities[entity] = ShardMachine.quarantineMessage(String(decoding: entity, as: UTF8.self), of: replica.kind)
+        }
+        let sorted = entities.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        var code = ShardCode(
+            version: shard.version, owner: node, running: shard.runtime.version,
+            quarantined: sorted.map {
+                ShardCode.Quarantined(entity: String(decoding: $0.key, as: UTF8.self), reason: $0.value)
+            },
+            effects: effectHandlers, heldTimers: shard.suspendedTimers.map(SuspendedTimers.init(count:oldest:)))
+        code.keys = keys(of: replica)
+        respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
     }
 
     /// Loads states that the list needs and this replica never computed, as it has only stored their events. Some at a
@@ -55,9 +86,9 @@ extension Engine {
     private static let listingLoadsMax = 256
 
     /// Asks the journal for everything through the last entry that this replica has applied.
-    func load(_ question: ShardQuestion, for origin: Origin, from replica: Replica) {
+    func load(_ wanted: ShardRead, for origin: Origin, from replica: Replica) {
         guard let shard = replica.shard else { return respond(to: origin, .failed(.notLeader)) }
-        switch question.topic {
+        switch wanted {
         case .entities(let selection):
             // Entities that changed since the checkpoint; the journal has all others.
             guard let changed = shard.changedEntities(where: selection.takes) else {
@@ -65,7 +96,7 @@ extension Engine {
             }
             read(.list(selection, changed: changed, quarantined: shard.quarantines), of: replica, for: origin)
         case .traces(let entity): read(.traces(of: entity), of: replica, for: origin)
-        case .work, .settle, .code, .erase, .erasure, .activate, .mark, .erasures:
+        case .work, .status, .erasureProgress, .erasures:
             return respond(to: origin, .failed(.notLeader))
         case .events(let selection):
             let end = LogCursor(index: replica.applied, term: shard.appliedTerm)

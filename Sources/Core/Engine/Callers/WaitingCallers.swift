@@ -220,7 +220,7 @@ struct UnconfirmedAnswer {
         case response(Response)
         /// Still to be read from the journal.
         case history(EntityHistory)
-        case shard(ShardQuestion)
+        case shard(ShardRead)
     }
 }
 

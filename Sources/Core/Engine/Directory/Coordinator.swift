@@ -218,7 +218,7 @@ extension Engine {
         guard let directory = replica.directory, directory.newestIndex == directory.applied else { return }
         // A new member's zone is recorded before the member is up and gets replicas.
         let zones = zoneChanges(directory.committed)
-        guard zones.isEmpty else { return record(zones, ownRequest, replica) }
+        guard zones.isEmpty else { return record(zones, nil, replica) }
         var report = clusterReport()
         report.rates = coordinator.load.measure(report.groups, now: now, window: settings.plan.loadWindow)
         let steps = plan(directory.committed, report, settings: settings.plan)
@@ -228,8 +228,8 @@ extension Engine {
             case .propose(let command):
                 // Load from before a move says little about the load after it.
                 if case .place = command { coordinator.load = LoadMeter() }
-                decide(command, ownRequest, replica)
-            case .setCopysets(let sets): record([.copysetsChanged(copysets: sets)], ownRequest, replica)
+                decide(command, nil, replica)
+            case .setCopysets(let sets): record([.copysetsChanged(copysets: sets)], nil, replica)
             case .order(let order):
                 coordinator.pending.append((order, now))
                 if order.leader == node { obey(order) } else { post(.order(order), to: order.leader) }
@@ -245,10 +245,6 @@ extension Engine {
 
     private func isSteady(_ peer: NodeID) -> Bool {
         peers[peer]?.heardSince.map { now - $0 >= settings.plan.steadyAfter } ?? false
-    }
-
-    private var ownRequest: OpenRequest {
-        OpenRequest(request: .cluster(.status), origin: .none, arrived: now)
     }
 
     func clusterReport() -> ClusterReport {

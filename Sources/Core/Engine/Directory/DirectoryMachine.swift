@@ -95,42 +95,53 @@ extension Engine {
         case .openSession:
             reject(pending, .malformed("sessions need not be opened"))
         case .replica(let inquiry): dispatch(pending, inquiry)
-        case .status, .directory:
-            if case .directory(let body) = request, let step = try? JSON.decode(RecoveryRequest.self, from: body) {
-                return dispatch(pending, step)
+        case .status:
+            guard let replica = coordinatingReplica(for: pending) else { return }
+            guard let status = clusterStatus() else { return reject(pending, .noOwner) }
+            respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
+        case .directory(let json):
+            do throws(JSONError) { dispatch(pending, try DirectoryRequest(json: json)) } catch {
+                // The coordinator may run a newer program that knows it.
+                guard coordinatingReplica(for: pending) != nil else { return }
+                reject(pending, .malformed("the directory command cannot be read: \(error)"))
             }
-            guard let replica = directoryReplica else { return reject(pending, .noOwner) }
-            if replica.servingTerm == nil {
-                if let leader = replica.raft.leader, leader != node { return forward(pending, to: .directory) }
-                return enqueue(pending, in: replica)
-            }
-            // A founder that has not yet written its first entry knows nothing about a cluster.
-            guard replica.directory!.newest.isFounded || pending.origin.caller == .announcement else {
-                return enqueue(pending, in: replica)
-            }
-            answerAsCoordinator(pending, request, replica)
         }
     }
 
-    private func answerAsCoordinator(_ pending: OpenRequest, _ request: ClusterRequest, _ replica: Replica) {
-        guard case .directory(let body) = request else {
-            guard let status = clusterStatus() else { return reject(pending, .noOwner) }
-            return respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
-        }
-        if let request = try? JSON.decode(OperatorLogRequest.self, from: body) {
-            return answer(request, pending, replica)
-        }
-        if let request = try? JSON.decode(ArchiveRequest.self, from: body) { return answer(request, pending, replica) }
-        do {
-            let change = try JSON.decode(DirectoryChange.self, from: body)
+    private func dispatch(_ pending: OpenRequest, _ request: DirectoryRequest) {
+        switch request {
+        case .recovery(let step): dispatch(pending, step)
+        case .change(let change):
+            guard let replica = coordinatingReplica(for: pending) else { return }
             decide(change.command, request: change.request, pending, replica)
-        } catch {
-            reject(pending, .malformed("the directory command cannot be read: \(error)"))
+        case .operatorLog(let request):
+            if let replica = coordinatingReplica(for: pending) { answer(request, pending, replica) }
+        case .archive(let request):
+            if let replica = coordinatingReplica(for: pending) { answer(request, pending, replica) }
         }
+    }
+
+    /// The directory's replica, if this node is the coordinator. Otherwise the request is forwarded, queued or rejected.
+    private func coordinatingReplica(for pending: OpenRequest) -> Replica? {
+        guard let replica = directoryReplica else {
+            reject(pending, .noOwner)
+            return nil
+        }
+        if replica.servingTerm != nil {
+            // A founder that has not yet written its first entry knows nothing about a cluster.
+            if replica.directory!.newest.isFounded || pending.origin.caller == .announcement { return replica }
+            enqueue(pending, in: replica)
+        } else if let leader = replica.raft.leader, leader != node {
+            forward(pending, to: .directory)
+        } else {
+            enqueue(pending, in: replica)
+        }
+        return nil
     }
 
     /// Proposes a change of the directory; the caller gets the map as it is then.
-    func decide(_ command: DirectoryCommand, request id: UniqueID? = nil, _ pending: OpenRequest, _ replica: Replica) {
+    /// - Parameter pending: nil for the coordinator's own plans.
+    func decide(_ command: DirectoryCommand, request id: UniqueID? = nil, _ pending: OpenRequest?, _ replica: Replica) {
         let request = replica.directory!.newest.formatFloor >= FormatVersion.fourth ? id?.description : nil
         if let request, replica.directory!.newest.requests.contains(request) { return record([], pending, replica) }
         do throws(DirectoryRefusal) {
@@ -142,7 +153,7 @@ extension Engine {
             }
             record(events, for: request, pending, replica)
         } catch {
-            refuse(error, pending, replica)
+            if let pending { refuse(error, pending, replica) }
         }
     }
 
@@ -162,28 +173,29 @@ extension Engine {
     }
 
     /// A client's request to the directory. In an act, the name in its certificate replaces the caller that it claims.
-    func attributed(_ body: [UInt8], to caller: String?) -> Request {
-        guard case .recordAct(var act)? = try? JSON.decode(OperatorLogRequest.self, from: body) else {
-            return .cluster(.directory(body))
+    func attributed(_ json: [UInt8], to caller: String?) -> Request {
+        guard case .operatorLog(.recordAct(var act))? = try? DirectoryRequest(json: json) else {
+            return .cluster(.directory(json))
         }
         act.caller = caller
-        return .cluster(.directory(DirectoryMachine.encode(OperatorLogRequest.recordAct(act: act))))
+        return DirectoryRequest.operatorLog(.recordAct(act: act)).request
     }
 
     /// Proposes events that were decided on the newest state.
     /// - Parameter request: is logged even without events, so that a late copy of the request changes nothing either.
-    func record(_ events: [DirectoryEvent], for request: String? = nil, _ pending: OpenRequest, _ replica: Replica) {
+    func record(_ events: [DirectoryEvent], for request: String? = nil, _ pending: OpenRequest?, _ replica: Replica) {
         guard !events.isEmpty || request != nil else {
+            guard let pending else { return }
             // Nothing to do, judging by a state that may not be committed yet.
             return respondOnceConfirmed(
                 .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
         }
         guard let (index, term) = propose(.general(events), for: request, pending, replica) else { return }
-        replica.callers.wait(forEntry: index, term, pending)
+        if let pending { replica.callers.wait(forEntry: index, term, pending) }
     }
 
     /// - Returns: the entry; nil if the request was rejected.
-    func propose(_ events: DirectoryEvents, for request: String? = nil, _ pending: OpenRequest, _ replica: Replica)
+    func propose(_ events: DirectoryEvents, for request: String? = nil, _ pending: OpenRequest?, _ replica: Replica)
         -> (LogIndex, Term)?
     {
         let record = DirectoryMachine.record(of: events, for: request, at: wall)
@@ -192,8 +204,8 @@ extension Engine {
             replica.directory!.proposed(events, for: request, at: index)
             touch(replica)
             return (index, term)
-        case .overloaded: reject(pending, .overloaded)
-        case .notLeader, .transferring: reject(pending, .moving)
+        case .overloaded: if let pending { reject(pending, .overloaded) }
+        case .notLeader, .transferring: if let pending { reject(pending, .moving) }
         }
         return nil
     }

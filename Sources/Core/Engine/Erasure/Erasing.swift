@@ -21,19 +21,18 @@ struct ErasureSearch {
 
 /// Erases entities on their shard's owner.
 extension Engine {
-    /// - Parameter traces: as the caller got them. Only their position is used.
-    func erase(
-        _ entity: [UInt8], _ traces: [UInt8], _ question: ShardQuestion, _ pending: OpenRequest, _ replica: Replica
-    ) {
+    func erase(_ request: ErasureRequest, _ pending: OpenRequest, _ replica: Replica) {
+        let entity = request.entity
+        // Of the traces, only their position is used.
         struct Position: Decodable { var through: UInt64 }
-        guard let begun = try? JSON.decode(Position.self, from: traces).through else {
+        guard let begun = try? JSON.decode(Position.self, from: request.traces).through else {
             return reject(pending, .malformed("the traces of the entity cannot be read"))
         }
         // Members of release 0.3 would not remember the key.
         var search = ErasureSearch(
             pending: pending, group: replica.group, term: replica.raft.term, entity: entity, begun: LogIndex(begun),
-            key: formatFloor >= FormatVersion.fourth ? question.requestKey : nil,
-            expectedRevision: question.expectedRevision)
+            key: formatFloor >= FormatVersion.fourth ? request.key : nil,
+            expectedRevision: request.expectedRevision)
         guard mayErase(search, replica) else { return }
         if let load = replica.shard!.loadBeforeRead(of: entity, on: .newest) { return park(pending, load, replica) }
         if replica.applied < replica.raft.lastIndex {

@@ -42,10 +42,10 @@ final class PeerState {
 
     /// The kinds that its program runs; nil until reported.
     private(set) var kinds: Set<String>?
-    private var kindList: [String] = []
-    /// Code versions above 1, by kind.
+    private var program: ProgramReport?
+    /// Code versions, by kind.
     private(set) var versions: [String: UInt32] = [:]
-    private(set) var forms: [FormReport] = []
+    var forms: [FormReport] { program?.forms ?? [] }
     /// The last reading of its clock, and when it arrived.
     fileprivate var clock: (wall: WallTime, at: Instant)?
     /// When it last reported an impaired disk.
@@ -102,18 +102,13 @@ final class PeerState {
     /// This process was paused: the silence is no evidence against the peer.
     func resumed(now: Instant) { if isConnected { lastHeard = now } }
 
-    /// - Parameter list: as in `PeerMessage.kinds`.
     /// - Returns: whether that is news.
     @discardableResult
-    func runs(_ list: [String]) -> Bool {
-        guard kinds == nil || list != kindList else { return false }
-        kindList = list
-        forms = FormReport.all(in: list)
-        kinds = Set(list.filter { !$0.contains(":") })
-        versions = [:]
-        for parts in list.map({ $0.split(separator: ":") }) where parts.count == 2 {
-            versions[String(parts[0])] = UInt32(parts[1])
-        }
+    func runs(_ report: ProgramReport) -> Bool {
+        guard kinds == nil || report != program else { return false }
+        program = report
+        versions = Dictionary(report.kinds.map { ($0.name, $0.version) }) { $1 }
+        kinds = Set(versions.keys)
         return true
     }
 
@@ -168,7 +163,9 @@ extension Engine {
     }
 
     func post(_ message: PeerMessage, to peer: NodeID, isBulk: Bool = false) {
-        peers[peer]?.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message) }
+        guard let link = peers[peer] else { return }
+        let version = link.version
+        link.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message, version: version) }
     }
 
     func post(_ message: ControlMessage, to peer: NodeID) {
@@ -267,7 +264,7 @@ extension Engine {
         while !reader.isAtEnd {
             let tag: UInt8 = try reader.read()
             // Nearly all are Raft's, and a `PeerMessage` is costly to copy.
-            if tag == PeerMessage.raftTag {
+            if tag == PeerTag.raft {
                 let group = GroupID(try reader.read())
                 take(try reader.readMessage(), of: group, from: peer)
             } else {
@@ -291,7 +288,7 @@ extension Engine {
             peers[peer]?.newestForward = id
             admit(OpenRequest(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
         case .reply(let id, let response): forwardedReply(id, response, from: peer)
-        case .kinds(let kinds): if peers[peer]!.runs(kinds) { reviewEverything() }
+        case .kinds(let report): if peers[peer]!.runs(report) { reviewEverything() }
         case .clock(let wall): peers[peer]?.clock = (wall, now)
         case .report(let reports): coordinator.heard(reports, now: now)
         case .order(let order): obey(order)

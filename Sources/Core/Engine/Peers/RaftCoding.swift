@@ -2,22 +2,35 @@ internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
 
+/// The first byte of a Raft message.
+private enum RaftTag {
+    static let voteRequest: UInt8 = 1
+    static let voteResponse: UInt8 = 2
+    static let append: UInt8 = 3
+    static let appendMatching: UInt8 = 4
+    static let appendDiverging: UInt8 = 5
+    static let heartbeat: UInt8 = 6
+    static let heartbeatResponse: UInt8 = 7
+    static let snapshot: UInt8 = 8
+    static let timeoutNow: UInt8 = 9
+}
+
 /// The encoding of Raft messages; see `docs/reference/wire-protocol.md`.
 extension ByteWriter {
     mutating func write(_ message: Message) {
         switch message {
         case .voteRequest(let request):
-            write(UInt8(1))
+            write(RaftTag.voteRequest)
             write(request.term.rawValue)
             write(request.lastIndex.rawValue)
             write(request.lastTerm.rawValue)
             write(UInt8((request.isPreVote ? 1 : 0) | (request.isTransfer ? 2 : 0)))
         case .voteResponse(let response):
-            write(UInt8(2))
+            write(RaftTag.voteResponse)
             write(response.term.rawValue)
             write(UInt8((response.isGranted ? 1 : 0) | (response.isPreVote ? 2 : 0)))
         case .append(let request):
-            write(UInt8(3))
+            write(RaftTag.append)
             write(request.term.rawValue)
             write(request.previousIndex.rawValue)
             write(request.previousTerm.rawValue)
@@ -27,21 +40,21 @@ extension ByteWriter {
             for entry in request.entries { write(entry) }
         case .appendResponse(let response): write(response)
         case .heartbeat(let heartbeat):
-            write(UInt8(6))
+            write(RaftTag.heartbeat)
             write(heartbeat.term.rawValue)
             write(heartbeat.commit.rawValue)
             write(heartbeat.round)
             write(heartbeat.isQuiescent)
         case .heartbeatResponse(let response):
-            write(UInt8(7))
+            write(RaftTag.heartbeatResponse)
             write(response.term.rawValue)
             write(response.round)
         case .snapshot(let offer):
-            write(UInt8(8))
+            write(RaftTag.snapshot)
             write(offer.term.rawValue)
             write(offer.snapshot)
         case .timeoutNow(let term):
-            write(UInt8(9))
+            write(RaftTag.timeoutNow)
             write(term.rawValue)
         }
     }
@@ -49,12 +62,12 @@ extension ByteWriter {
     private mutating func write(_ response: AppendResponse) {
         switch response.result {
         case .matching(let index):
-            write(UInt8(4))
+            write(RaftTag.appendMatching)
             write(response.term.rawValue)
             write(response.round)
             write(index.rawValue)
         case .diverging(let probe, let probeTerm, let previousIndex):
-            write(UInt8(5))
+            write(RaftTag.appendDiverging)
             write(response.term.rawValue)
             write(response.round)
             write(probe.rawValue)
@@ -91,34 +104,35 @@ extension ByteReader {
 
     mutating func readMessage() throws(MalformedBytes) -> Message {
         switch try read(UInt8.self) {
-        case 1:
+        case RaftTag.voteRequest:
             let (term, lastIndex, lastTerm) = (try readTerm(), try readIndex(), try readTerm())
             let flags: UInt8 = try read()
             return .voteRequest(
                 VoteRequest(
                     term: term, lastIndex: lastIndex, lastTerm: lastTerm, isPreVote: flags & 1 != 0,
                     isTransfer: flags & 2 != 0))
-        case 2:
+        case RaftTag.voteResponse:
             let term = try readTerm()
             let flags: UInt8 = try read()
             return .voteResponse(VoteResponse(term: term, isGranted: flags & 1 != 0, isPreVote: flags & 2 != 0))
-        case 3: return .append(try readAppend())
-        case 4:
+        case RaftTag.append: return .append(try readAppend())
+        case RaftTag.appendMatching:
             let (term, round) = (try readTerm(), try read(UInt64.self))
             return .appendResponse(AppendResponse(term: term, result: .matching(try readIndex()), round: round))
-        case 5:
+        case RaftTag.appendDiverging:
             let (term, round) = (try readTerm(), try read(UInt64.self))
             let result = AppendResponse.Result.diverging(
                 probe: try readIndex(), probeTerm: try readTerm(), previousIndex: try readIndex())
             return .appendResponse(AppendResponse(term: term, result: result, round: round))
-        case 6:
+        case RaftTag.heartbeat:
             return .heartbeat(
                 Heartbeat(
                     term: try readTerm(), commit: try readIndex(), round: try read(),
                     isQuiescent: try readBool()))
-        case 7: return .heartbeatResponse(HeartbeatResponse(term: try readTerm(), round: try read()))
-        case 8: return .snapshot(SnapshotOffer(term: try readTerm(), snapshot: try readSnapshotPoint()))
-        case 9: return .timeoutNow(term: try readTerm())
+        case RaftTag.heartbeatResponse:
+            return .heartbeatResponse(HeartbeatResponse(term: try readTerm(), round: try read()))
+        case RaftTag.snapshot: return .snapshot(SnapshotOffer(term: try readTerm(), snapshot: try readSnapshotPoint()))
+        case RaftTag.timeoutNow: return .timeoutNow(term: try readTerm())
         case let other: throw MalformedBytes("message \(other) is not known")
         }
     }

@@ -1,5 +1,6 @@
 package import HoldfastDirectory
 package import HoldfastPrimitives
+package import HoldfastProtocol
 internal import HoldfastRaft
 
 /// Decides a recovery from a lost majority, and its next step, from the surveys of all remaining nodes.

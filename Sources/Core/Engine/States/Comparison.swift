@@ -197,7 +197,7 @@ extension Engine {
 
     private func beginComparison(of replica: Replica) -> Bool {
         guard isComparisonDue(replica), replica.rebuilds.isEmpty, mayServe(replica), !isFenced(replica),
-            !comparable(replica).isEmpty, let index = appendComparisonPoint(to: replica)
+            !comparable(replica).isEmpty, let index = propose(.comparisonPoint, in: replica)?.index
         else { return false }
         replica.comparison.begin(at: index, now: now)
         comparisons.last = replica.group
@@ -208,21 +208,15 @@ extension Engine {
     func compare(_ entity: [UInt8], in replica: Replica) {
         guard replica.comparison.target != entity else { return advanceComparison(of: replica) }
         guard !isStopping, !disk.isImpaired, mayServe(replica), !isFenced(replica),
-            let index = appendComparisonPoint(to: replica)
+            let index = propose(.comparisonPoint, in: replica)?.index
         else { return }
         replica.comparison.begin(at: index, of: entity, now: now)
-    }
-
-    /// Appends a record without an entity; nil if that is not possible now.
-    private func appendComparisonPoint(to replica: Replica) -> LogIndex? {
-        let payload = replica.shard!.versionRecord(replica.shard!.version, wall: time, at: now, salt: salt())
-        return propose(payload, in: replica)?.index
     }
 
     /// For a tool that compares the replicas from outside.
     func answerComparisonPoint(_ pending: OpenRequest, _ replica: Replica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        guard !disk.isImpaired, let index = appendComparisonPoint(to: replica) else {
+        guard !disk.isImpaired, let index = propose(.comparisonPoint, in: replica)?.index else {
             return reject(pending, .moving)
         }
         respondOnceConfirmed(.document(Array("\(index)".utf8)), after: index, for: pending, in: replica)
@@ -245,13 +239,13 @@ extension Engine {
         switch replica.comparison.advance(shard, now: now, settings, compared: &tally.statesCompared) {
         case nil: break
         case .askForDigests(let point, let after, let members):
-            ask(.states(at: point, after: after), of: members, replica.group)
+            ask(.stateDigests(at: point, after: after, includesOrder: true), of: members, replica.group)
         case .rebuild(let entities, let members):
             tally.statesDiffering += UInt64(entities.count)
             notice(
                 "replicas differ in states, which are rebuilt from their events", group: replica.group,
                 detail: "\(entities.count) entities, the first is “\(String(decoding: entities[0], as: UTF8.self))”")
-            ask(.remake(entities), of: members, replica.group)
+            ask(.rebuild(entities), of: members, replica.group)
         case .quarantine(let entity):
             let name = String(decoding: entity, as: UTF8.self)
             note(.quarantine(name), in: replica)
@@ -263,10 +257,9 @@ extension Engine {
         }
     }
 
-    private func ask(_ question: ReplicaInquiry.Question, of members: [NodeID], _ group: GroupID) {
+    private func ask(_ request: ReplicaRequest, of members: [NodeID], _ group: GroupID) {
         for member in members {
-            var inquiry = ReplicaInquiry(node: member, group: group, question: question)
-            inquiry.includesOrder = true
+            let inquiry = ReplicaInquiry(node: member, group: group, request)
             let pending = OpenRequest(
                 request: .cluster(.replica(inquiry)), origin: Origin(caller: .comparison(group, member)), arrived: now)
             if member == node { dispatch(pending) } else { forward(pending, to: member, of: group) }

@@ -1,11 +1,10 @@
 internal import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards
 
 /// What a node reports about its form of a kind.
-struct FormReport: Codable {
+struct FormReport: Codable, Equatable {
     var kind: String
     var id: UInt32
     /// How it differs from the form that serves under the same version.
@@ -19,13 +18,6 @@ struct FormReport: Codable {
             "runs “\(kind)” in another form than the one that serves, under the same version: \($0). "
                 + (obstacle ?? "Raise the kind's `version`, or run the same program on all nodes")
         }
-    }
-
-    /// An item of `PeerMessage.kinds`. Release 0.2 ignores it, as it has several colons.
-    var text: String { String(decoding: (try? JSON.encode(self)) ?? [], as: UTF8.self) }
-
-    static func all(in list: [String]) -> [FormReport] {
-        list.filter { $0.hasPrefix("{") }.compactMap { try? JSON.decode(from: Array($0.utf8)) }
     }
 }
 

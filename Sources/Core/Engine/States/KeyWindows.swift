@@ -10,7 +10,7 @@ extension Engine {
     func change(_ change: KeyWindowChange, _ pending: OpenRequest, _ replica: Replica) {
         guard formatFloor >= FormatVersion.fourth else {
             // The caller may know of the floor before this node does.
-            return reject(pending, RequestFailure(.notCommitted, .keyWindowNeedsFinalize))
+            return reject(pending, RequestFailure(.notCommitted, .needsFinalize(KeyWindowChange.feature)))
         }
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let (done, chosen) = (Response.document(Array("{}".utf8)), replica.shard!.chosenKeyWindow)

@@ -108,7 +108,7 @@ extension Engine {
         if own > replica.shard!.version {
             if replica.activation.last?.term != term { _ = append(own, to: replica) }
         } else if replica.activation.formTerm != term,
-            propose(replica.shard!.formRecord(wall: time, at: now, salt: salt()), in: replica) != nil
+            propose(.form, in: replica) != nil
         {
             replica.activation.formTerm = term
             guard let difference = form(of: replica, on: node)?.difference else { return }
@@ -124,11 +124,10 @@ extension Engine {
 
     /// Appends the entry that activates a version; nil if that is not possible now.
     private func append(_ version: UInt32, to replica: Replica) -> LogIndex? {
-        let payload =
-            version == replica.shard!.runtime.version && recordsForm(replica)
-            ? replica.shard!.formRecord(wall: time, at: now, salt: salt())
-            : replica.shard!.versionRecord(version, wall: time, at: now, salt: salt())
-        guard let (index, term) = propose(payload, in: replica) else { return nil }
+        let isOwnForm = version == replica.shard!.runtime.version && recordsForm(replica)
+        guard let (index, term) = propose(isOwnForm ? .form : .activation(version: version), in: replica) else {
+            return nil
+        }
         replica.activation.last = (term, version)
         notice("activates version \(version) of the kind's code", group: replica.group)
         return index
@@ -182,10 +181,10 @@ extension Engine {
 
     // MARK: Reports to other nodes
 
-    /// Each kind by its name, and once more as `order:3` if its version is above 1; then the forms.
-    var ownKinds: [String] {
-        runtimes.values.flatMap { $0.version == 1 ? [$0.name] : [$0.name, "\($0.name):\($0.version)"] }.sorted()
-            + (formatFloor >= FormatVersion.third ? ownForms.map(\.text) : [])
+    var ownKinds: ProgramReport {
+        let kinds = runtimes.values.map { ProgramReport.Kind(name: $0.name, version: $0.version) }
+        return ProgramReport(
+            kinds: kinds.sorted { $0.name < $1.name }, forms: formatFloor >= FormatVersion.third ? ownForms : [])
     }
 }
 
@@ -227,26 +226,6 @@ extension Engine {
 
     /// Whether the next request is answered, whatever kind of this program it is for.
     public var isServing: Bool { isReady && unservedKinds.isEmpty }
-
-    func answerVersions(_ pending: OpenRequest, _ replica: Replica) {
-        if case .shard(let question) = pending.request, let window = question.keyWindow {
-            return change(window, pending, replica)
-        }
-        guard let shard = replica.shard else { return reject(pending, .notLeader) }
-        var entities = quarantine[replica.group]
-        for entity in shard.quarantines {
-            entities[entity] = ShardMachine.quarantineMessage(String(decoding: entity, as: UTF8.self), of: replica.kind)
-        }
-        let sorted = entities.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        var code = ShardCode(
-            version: shard.version, owner: node, running: shard.runtime.version,
-            quarantined: sorted.map {
-                ShardCode.Quarantined(entity: String(decoding: $0.key, as: UTF8.self), reason: $0.value)
-            },
-            effects: effectHandlers, heldTimers: shard.suspendedTimers.map(SuspendedTimers.init(count:oldest:)))
-        code.keys = keys(of: replica)
-        respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
-    }
 
     /// What each reachable member runs.
     func runningKinds(_ members: [NodeID]) -> [RunningKinds] {

@@ -82,11 +82,11 @@ struct Call: Sendable {
         case .invalid:
             // This attempt was not executed, but an earlier one may have been, or still may be.
             if mayHaveHappened, failure.saysNothingHappened { return .finish(.failed(Self.doubtful(failure))) }
-            guard failure.failure.code == .sessionExpired, let numbered, let epoch = failure.sessionEpoch else {
+            guard failure.failure.code == .sessionExpired, let numbered, let sessionEpoch = failure.sessionEpoch else {
                 return .finish(.failed(failure))
             }
             lastTrouble = failure.failure.message
-            return renewed(numbered, at: epoch, now: now, jitter: &jitter)
+            return renewed(numbered, at: sessionEpoch, now: now, jitter: &jitter)
         case .notCommitted:
             // Nobody knows when the nodes will return, so the caller gets the reason at once.
             if failure.failure.code == .noMajority || failure.failure.code == .versionUnreadable {
@@ -111,14 +111,14 @@ struct Call: Sendable {
     /// The first time, the command is sent again at once. If the shard has forgotten that session too, because there
     /// are too many, the next attempt waits.
     private mutating func renewed(
-        _ old: SessionRequest, at epoch: Int64, now: Instant, jitter: inout RandomGenerator
+        _ old: SessionRequest, at sessionEpoch: Int64, now: Instant, jitter: inout RandomGenerator
     ) -> Next {
         renewals += 1
-        guard renewals.isMultiple(of: 2) else { return .renew(old, at: epoch, after: nil) }
+        guard renewals.isMultiple(of: 2) else { return .renew(old, at: sessionEpoch, after: nil) }
         guard case .retry(let pause) = again(suggested: nil, now: now, jitter: &jitter) else {
             return .finish(expired())
         }
-        return .renew(old, at: epoch, after: pause)
+        return .renew(old, at: sessionEpoch, after: pause)
     }
 
     /// Whether to give up the current attempt. Each attempt gets twice the time of the last one, up to four times

@@ -146,8 +146,8 @@ public struct CallTable: Sendable {
         switch next {
         case .finish(let response): finish(position, response, now)
         case .retry(let pause): outputs.append(.pause(slots[position].id, pause))
-        case .renew(let old, let epoch, let pause):
-            renew(slots[position].call.shard, old, at: epoch)
+        case .renew(let old, let sessionEpoch, let pause):
+            renew(slots[position].call.shard, old, at: sessionEpoch)
             slots[position].call.identify(as: nil)
             if let pause { outputs.append(.pause(slots[position].id, pause)) } else { go(position, now) }
         }
@@ -190,10 +190,10 @@ public struct CallTable: Sendable {
 
     /// The shard does not know a session: commands that have not taken effect continue in a new one. Everything else in
     /// it ends by itself.
-    private mutating func renew(_ shard: GroupID?, _ old: SessionRequest, at epoch: Int64) {
+    private mutating func renew(_ shard: GroupID?, _ old: SessionRequest, at sessionEpoch: Int64) {
         if queues[shard] == nil { addQueue(to: shard) }
         // Otherwise an earlier call has renewed it already.
-        if queues[shard]?.session.client == old.client { queues[shard]?.renew(at: epoch, &generator) }
+        if queues[shard]?.session.client == old.client { queues[shard]?.renew(at: sessionEpoch, &generator) }
     }
 
     // MARK: Slots

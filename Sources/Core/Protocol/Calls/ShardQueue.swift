@@ -78,8 +78,8 @@ struct ShardQueue: Sendable {
     }
 
     /// Starts a new session. Commands under way keep their numbers in the old one.
-    mutating func renew(at epoch: Int64, _ generator: inout RandomGenerator) {
-        session = Session(client: generator.next(), opened: epoch)
+    mutating func renew(at sessionEpoch: Int64, _ generator: inout RandomGenerator) {
+        session = Session(client: generator.next(), opened: sessionEpoch)
     }
 
     var isIdle: Bool { session.isIdle && waiting.isEmpty }

@@ -1,6 +1,6 @@
 package import HoldfastEntities
 import HoldfastJSON
-package import HoldfastPrimitives
+internal import HoldfastPrimitives
 
 /// The `KindForm`s that have served a shard. They identify the code that made a stored state (hazard foreign-state).
 ///
@@ -83,13 +83,6 @@ package struct ShardForms: Codable, Hashable, Sendable {
 }
 
 extension ShardMachine {
-    /// A record that activates this program's version and form.
-    package mutating func formRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8] {
-        record(
-            wall: wall, at: instant, salt: salt, metadata: runtime.form.flatMap { try? JSON.encode(["form": $0]) } ?? []
-        )
-    }
-
     /// Call it after a change of `runtime`, `version` or `forms`.
     mutating func compareCode() {
         runsServingCode = version == runtime.version && forms.other(than: runtime) == nil

@@ -118,7 +118,7 @@ extension ShardMachine {
                 guard let json = try? write([action], as: "the erasure") else {
                     throw Failure.tooLongToErase(floor: floor)
                 }
-                records.append(record(wall: wall, at: instant, salt: salt, actions: json))
+                records.append(self.payload(of: .actions(json), wall: wall, at: instant, salt: salt))
             }
             let proposal = Proposal(
                 position: position, value: runtime.initial, revision: revision, request: nil, fingerprint: 0,

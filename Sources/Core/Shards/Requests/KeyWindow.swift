@@ -18,7 +18,7 @@ extension ShardMachine {
         _ window: Span, version: UInt32, wall: WallTime, at instant: Instant, salt: UniqueID
     ) -> [UInt8]? {
         guard let actions = try? Action.json(of: [.rememberKeys(milliseconds: window.milliseconds)]) else { return nil }
-        return record(wall: wall, at: instant, salt: salt, actions: actions, version: version)
+        return payload(of: .actions(actions, version: version), wall: wall, at: instant, salt: salt)
     }
 
     package mutating func proposed(keyWindow window: Span) { proposedKeyWindow = window }

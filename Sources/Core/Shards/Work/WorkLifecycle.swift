@@ -12,10 +12,10 @@ extension ShardMachine {
     ///   - clusterHash: a hash of the cluster's id. After a restore into another cluster, the shard skips numbers that
     ///     it may have used after the backup, as receivers may remember them.
     ///   - start: the first attempt of effects that are already there.
-    package mutating func beginWork(lineage clusterHash: UInt64, effectsFrom start: Instant = .zero) {
+    package mutating func beginWork(clusterHash: UInt64, effectsFrom start: Instant = .zero) {
         isWorking = true
         schedule = WorkSchedule(work, effectsFrom: start, isOrdered: !settings.broken.contains(.sendAllAtOnce))
-        if work.next > 1, work.clusterHash != clusterHash { notes.append(.lineage(clusterHash)) }
+        if work.next > 1, work.clusterHash != clusterHash { notes.append(.restored(clusterHash: clusterHash)) }
     }
 
     /// Due items, each once until it is completed or given back.
@@ -93,7 +93,7 @@ extension ShardMachine {
         }
         if !done.isEmpty { actions.append(.done(done)) }
         guard let json = try? Action.json(of: actions) else { return nil }
-        return record(wall: wall, at: instant, salt: salt, actions: json)
+        return payload(of: .actions(json), wall: wall, at: instant, salt: salt)
     }
 
     package mutating func notesRecorded() { notes = [] }
@@ -121,7 +121,7 @@ extension ShardMachine {
             throw Failure(.conflict, "\(name) is not parked: it is tried again by itself")
         }
         let json = try write([settlement == .drop ? .drop(id) : .retry(id)], as: name)
-        return record(wall: wall, at: instant, salt: salt, actions: json)
+        return payload(of: .actions(json), wall: wall, at: instant, salt: salt)
     }
 
     package mutating func settled(_ id: UInt64, _ settlement: Settlement) { settling[id] = settlement }
@@ -218,10 +218,7 @@ extension ShardMachine {
         -> [Action]
     {
         guard floor >= FormatVersion.fourth else {
-            throw Failure(
-                .init("format-holdout"),
-                "\(command.name) sets an expiry or timer that nodes of release 0.3 cannot keep; nothing happened. "
-                    + "Upgrade all nodes, run `holdfast cluster finalize`, and send it again")
+            throw .needsFinalize("the expiry or timer that \(command.name) sets")
         }
         var isSet: [TimerKey: Bool] = [:]
         return actions.compactMap { action in

@@ -377,7 +377,7 @@ struct WorkTable: Sendable {
                 guard let item = self[number] else { continue }
                 remove(item)
                 ended(item)
-            case .lineage(let hash):
+            case .restored(let hash):
                 clusterHash = hash
                 next &+= 1 << 32
             case .erase, .erasedKeys, .quarantine, .release, .compareBytes, .rememberKeys: break

@@ -2,8 +2,8 @@ internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastNode
-package import HoldfastPrimitives
-package import HoldfastProtocol
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 extension HTTPOperation {
@@ -55,7 +55,7 @@ extension HTTPOperation {
 
 extension Parameter {
     fileprivate init(_ parameter: ListParameter) {
-        let isBounded = ListParameter.packed.contains(parameter)
+        let isBounded = parameter != .prefix
         self.init(parameter.rawValue, parameter.summary, isBounded ? ["type": "string", "maxLength": 1_024] : .text)
     }
 
@@ -267,19 +267,4 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
     var answer = Answer(json: report)
     if report.unfinished != nil { answer.status = .accepted }
     return answer
-}
-
-/// The result of an erasure, as HTTP and `--json` show it.
-package struct ErasureDocument: Encodable, Sendable {
-    package var receipt: Receipt
-    /// The nodes whose journals no longer contain anything of the entity.
-    package var clean: [NodeID]
-    package var pending: [ErasureProgress.PendingNode]
-
-    package struct Receipt: Encodable, Sendable {
-        package var shard: String
-        package var index: LogIndex
-        package var term: Term
-        package var revision: UInt64
-    }
 }

@@ -252,28 +252,6 @@ private func consumers(_ request: APIRequest) async throws -> Answer {
     return Answer(json: ["consumers": all.filter { request.limits.allows(kind: $0.feed) }.map(ConsumerDocument.init)])
 }
 
-/// A consumer, as HTTP and the command line show it.
-package struct ConsumerDocument: Encodable, Sendable {
-    package var name: String
-    /// The kind whose events it reads.
-    package var kind: String
-    /// The position after the last acknowledged event; null if there is none.
-    @ExplicitNull package var position: String?
-    /// How many log entries it is behind, over all shards; null if its position belongs to another history.
-    @ExplicitNull package var behind: UInt64?
-    /// ISO 8601; null if it never acknowledged anything.
-    @ExplicitNull package var acknowledgedAt: String?
-    /// The current or last reader.
-    @ExplicitNull package var reader: String?
-
-    package init(_ consumer: ListedConsumer) {
-        (name, kind) = (consumer.name, consumer.feed)
-        (behind, reader) = (consumer.behind, consumer.reader)
-        position = consumer.position.map { "\($0)" }
-        acknowledgedAt = consumer.acknowledgedAt.map { Timestamp.iso8601(milliseconds: $0.milliseconds) }
-    }
-}
-
 // MARK: Read models
 
 private let readModelSchema = JSONValue.record(
@@ -290,17 +268,13 @@ private func readModels(_ request: APIRequest) async throws -> Answer {
 /// Answers before the rebuild has finished.
 private func rebuildReadModel(_ request: APIRequest) async throws -> Answer {
     let (models, name) = try await readModel(of: request)
-    try await models.rebuild(name)
-    await request.audit("rebuild", "read model \(name)")
+    try await request.rebuildReadModel(name, of: models)
     return Answer(.accepted, json: ["rebuilding": name])
 }
 
 private func skipChanges(_ request: APIRequest) async throws -> Answer {
     let (models, name) = try await readModel(of: request)
-    let skipped = try await models.skip(name)
-    guard !skipped.isEmpty else { throw Failure(.notFound, "“\(name)” is not blocked; nothing was skipped") }
-    await request.audit("skip", "changes of read model \(name)")
-    return Answer(json: ["skipped": skipped])
+    return Answer(json: ["skipped": try await request.skipChanges(ofReadModel: name, of: models)])
 }
 
 private func readModel(of request: APIRequest) async throws -> (models: any ReadModelSet, name: String) {
@@ -313,55 +287,4 @@ private func readModel(of request: APIRequest) async throws -> (models: any Read
         throw Failure(.notFound, "there is no read model “\(name.prefix(80))”; \(others)")
     }
     return (models, name)
-}
-
-/// A read model, as HTTP and the command line show it.
-package struct ReadModelDocument: Encodable, Sendable {
-    package var name: String
-    /// The file or the schema that contains it.
-    package var path: String
-    package var version: Int?
-    /// How many log entries it is behind, over all shards; nil if its tables do not exist yet or belong to another
-    /// history.
-    package var behind: UInt64?
-    package var isRebuilding: Bool
-    package var stopped: [ReadModelStanding.Stop]
-    package var problem: String?
-    /// A summary for people.
-    package var state: String
-
-    /// Compares these read models with the newest events of a cluster.
-    package static func list(
-        _ models: [ReadModelStanding], of cluster: any ClusterAccess, timeout: Duration
-    ) async throws -> [ReadModelDocument] {
-        var ends: [String: FeedPosition] = [:]
-        for kind in Set(models.flatMap(\.positions.keys)).sorted() {
-            ends[kind] = try await cluster.questions(about: kind, timeout: timeout).end()
-        }
-        return models.map { ReadModelDocument($0, ends: ends) }
-    }
-
-    private init(_ model: ReadModelStanding, ends: [String: FeedPosition]) {
-        (name, path, version) = (model.name, model.path, model.version)
-        (isRebuilding, stopped, problem) = (model.isRebuilding, model.stops, model.problem)
-        behind = 0
-        for (kind, position) in model.positions {
-            guard let position, let end = ends[kind], position.isOfHistory(of: end) else {
-                behind = nil
-                break
-            }
-            behind = behind.map { $0 &+ position.entries(to: end) }
-        }
-        state = Self.state(of: model, hasHistory: behind != nil)
-    }
-
-    private static func state(of model: ReadModelStanding, hasHistory: Bool) -> String {
-        if let problem = model.problem { return "cannot be read: \(problem)" }
-        if model.isRebuilding { return "is being rebuilt" }
-        if let stop = model.stops.first {
-            return "waits at \(stop.kind)/\(stop.id), revision \(stop.revision): \(stop.error)"
-        }
-        if model.version == nil { return "is not there yet" }
-        return hasHistory ? "follows" : "is of another history"
-    }
 }

@@ -227,7 +227,7 @@ final class NodeLoop {
         if !hasStopped { fail(NodeError(error)) }
     }
 
-    private func fail(_ error: NodeError) {
+    func fail(_ error: NodeError) {
         stop()
         ready.open(.failure(error))
         ended.open(.failure(error))
@@ -381,64 +381,8 @@ extension NodeLoop: CallCarrier {
     func attemptFailed(_ correlation: UInt64) {}
 }
 
+/// Handshakes are decided in `Handshakes.swift`.
 extension NodeLoop: TransportDelegate {
-    func admit(_ hello: Hello) -> Admission {
-        let isPeer = hello.role == .peerMain || hello.role == .peerBulk
-        // Before the version: a node of release 0.2 that a recovery gave up stops only on this rejection.
-        if isPeer, hello.identity.node.map(engine.lineage.contains) ?? false, let rejection = meet(hello.identity) {
-            return .reject(rejection)
-        }
-        // A node or client that cannot read what this cluster writes is rejected.
-        let floor = engine.formatFloor
-        let oldest = hello.role == .client ? FormatVersion.oldest : floor
-        guard UInt32(hello.versions.upperBound) >= oldest else {
-            return .reject(
-                Rejection(
-                    .version,
-                    "this cluster runs on format \(floor), which was finalized; the other side knows formats up to "
-                        + "\(hello.versions.upperBound): upgrade it"))
-        }
-        guard isPeer else { return .welcome }
-        guard let node = hello.identity.node, node != engine.node else {
-            return .reject(Rejection(.malformed, "a node of the cluster must send its own node id"))
-        }
-        if let rejection = meet(hello.identity) { return .reject(rejection) }
-        return .welcome
-    }
-
-    func meet(_ identity: HandshakeIdentity) -> Rejection? {
-        guard let node = identity.node else { return nil }
-        switch engine.refusal(of: node, file: identity.file, starts: identity.starts, lineage: identity.lineage) {
-        case nil:
-            engine.meet(identity)
-            return nil
-        case .removed:
-            return Rejection(
-                .notMember,
-                "node \(node) has been removed from the cluster; start it with an empty folder to join again")
-        case .lost:
-            return Rejection(
-                .notMember,
-                "a recovery of the cluster has given up node \(node). Its folder may contain entries that the cluster lost: "
-                    + "`holdfast journal export` reads them. Start it with an empty folder to join again")
-        case .otherLineage:
-            return Rejection(
-                .otherLineage,
-                "recoveries have given up the nodes \(engine.lineage) on node \(engine.node), and \(identity.lineage) on "
-                    + "node \(node). If `holdfast cluster recover` was interrupted, run it again")
-        case .otherFile:
-            return Rejection(
-                .otherFile,
-                "node \(node) is known with another journal file: this folder is not the one that belongs to it. Start the one that "
-                    + "does; if it is lost, `holdfast node repair` sets this one aside and joins again")
-        case .otherStart:
-            return Rejection(
-                .staleStart,
-                "a start of node \(node) is known that this folder does not: it is an old copy, or a copy of one in use. "
-                    + "Start the newest one; if it is lost, `holdfast node repair` sets this one aside and joins again")
-        }
-    }
-
     func peerConnected(_ node: NodeID, startCounter: UInt64, version: UInt16, direction: PeerDirection) {
         beginTurn()
         engine.peerConnected(node, startCounter: startCounter, version: version)
@@ -474,26 +418,5 @@ extension NodeLoop: TransportDelegate {
 
     func clientDisconnected(_ client: ConnectionID) { engine.clientDisconnected(ClientID(client.rawValue)) }
 
-    func rejected(by peer: PeerEndpoint, _ rejection: Rejection) {
-        // A single node's knowledge may be out of date. But these codes mean that our own file is in doubt, or that a
-        // committed entry of the directory has removed this node forever. A node of another cluster may have got a dead
-        // member's address.
-        guard [.staleStart, .otherFile, .notMember].contains(rejection.code) else { return }
-        fail(
-            NodeError(
-                rejection.code == .notMember ? .removed : .refused,
-                "node \(peer.node) at \(peer.address) refuses this node: \(rejection.message)"))
-    }
-
     func readCycleEnded() { flush() }
-}
-
-extension Engine {
-    /// A node's identity from a handshake.
-    func meet(_ identity: HandshakeIdentity) {
-        guard identity.cluster == cluster, identity.lineage == lineage, let peer = identity.node,
-            !identity.address.isEmpty
-        else { return }
-        meet(peer, at: identity.address, starts: identity.starts)
-    }
 }

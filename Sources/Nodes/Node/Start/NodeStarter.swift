@@ -268,7 +268,7 @@ struct NodeStarter: Sendable {
                     EngineOutputs.PeerAddress(node: $0.id, address: $0.address.description)
                 })
         }
-        engine.traces = configuration.tracer.map { RequestSpans($0, node: engine.node) }
+        engine.spans = configuration.tracer.map { RequestSpans($0, node: engine.node) }
         engine.effectHandlers = configuration.effects.handlers.keys.sorted()
         return engine
     }

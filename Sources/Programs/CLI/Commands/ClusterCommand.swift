@@ -2,7 +2,6 @@ import ArgumentParser
 import Foundation
 import HoldfastDirectory
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations

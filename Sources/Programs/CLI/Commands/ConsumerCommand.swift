@@ -1,6 +1,5 @@
 import ArgumentParser
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastNode
 
 struct ConsumerCommand: AsyncParsableCommand {
@@ -54,11 +53,7 @@ struct ConsumerReset: AsyncParsableCommand {
 
     func run() async throws {
         let start = try FeedStart(argument: to)
-        let position = try await cluster.act {
-            let position = try await $0.cluster.consumers(timeout: cluster.limit).reset(name, to: start)
-            await $0.audit("reset", "consumer \(name)")
-            return position
-        }
+        let position = try await cluster.act { try await $0.resetConsumer(name, to: start) }
         if output.json { StandardOutput.json(["name": name, "position": position.map { "\($0)" }]) }
     }
 }
@@ -76,10 +71,7 @@ struct ConsumerDelete: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        try await cluster.act {
-            try await $0.cluster.consumers(timeout: cluster.limit).delete(name)
-            await $0.audit("delete", "consumer \(name)")
-        }
+        try await cluster.act { try await $0.deleteConsumer(name) }
         if output.json { StandardOutput.json(["name": name]) }
     }
 }

@@ -1,7 +1,6 @@
 public import ArgumentParser
 import Foundation
 public import HoldfastEntities
-import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations

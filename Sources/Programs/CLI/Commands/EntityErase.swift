@@ -1,6 +1,5 @@
 import ArgumentParser
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
@@ -67,10 +66,8 @@ struct EntityErase: AsyncParsableCommand {
         let patience = wait ? cluster.longLimit : .seconds(2)
         let key = requestID ?? UniqueID.random().description
         let document = try await cluster.act { acting in
-            if requestID != nil,
-                try await acting.cluster.status(timeout: acting.timeout).format ?? 0 < FormatVersion.fourth
-            {
-                throw CommandFailure.usage("--request-id needs `cluster finalize` first; nothing was erased.")
+            if requestID != nil {
+                try await acting.cluster.requireFinalized(for: "an erasure with --request-id", timeout: acting.timeout)
             }
             do {
                 return try await acting.erase(id, of: kind, key: key, patience: patience)

@@ -1,6 +1,5 @@
 import ArgumentParser
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol

@@ -1,5 +1,4 @@
 import ArgumentParser
-import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 

@@ -1,7 +1,6 @@
 import ArgumentParser
 import HoldfastDirectory
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastNode
 import HoldfastProtocol
 

@@ -20,10 +20,7 @@ struct LoadTable: Sendable {
             return
         }
         // Nodes of release 0.3 have no code for the records, and cannot tell that they have forgotten a key.
-        guard try await cluster.status(timeout: timeout).format ?? 0 >= FormatVersion.fourth else {
-            throw CommandFailure.usage(
-                "loading needs all nodes upgraded and `holdfast cluster finalize` first; nothing was sent.")
-        }
+        try await cluster.requireFinalized(for: "loading a file", timeout: timeout)
         _ = try await cluster.change(
             .registerKind(name: LoadRecord.kind, shards: 1, replication: nil), timeout: timeout)
         // The other nodes learn of it a moment later.

@@ -1,5 +1,4 @@
 import HoldfastDirectory
-import HoldfastGateway
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol

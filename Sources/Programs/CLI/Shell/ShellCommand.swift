@@ -1,7 +1,6 @@
 import ArgumentParser
 import Foundation
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives

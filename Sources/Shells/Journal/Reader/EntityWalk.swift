@@ -34,24 +34,23 @@ struct EntityWalk {
     private static let rowsPerCheck = 64
 
     init(_ selection: EntitySelection) throws(ConditionError) {
-        let query = selection.query
-        func value(_ parameter: ListParameter) throws(ConditionError) -> RowCondition? {
-            try query[parameter].map { (text) throws(ConditionError) in try RowCondition(value: text) }
+        func value(_ text: String) throws(ConditionError) -> RowCondition? {
+            text.isEmpty ? nil : try RowCondition(value: text)
         }
-        // They would be those of a newer program.
-        guard !query.values.contains(where: { $0.utf8.contains(0) }) else { throw .zeroByte }
         limit = Int(min(selection.limit, EntitySelection.limitMax))
-        condition = try query[.condition].map { (text) throws(ConditionError) in try RowCondition(text) }
-        select = try query[.select].map { (text) throws(ConditionError) in try RowCondition(select: text) }
+        condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition)
+        select = selection.select.isEmpty ? nil : try RowCondition(select: selection.select)
         var values: [RowCondition?] = []
-        if query[.count] != nil {
-            values = try [value(.sum), value(.min), value(.max)]
-            result = .aggregate(sum: values[0], min: values[1], max: values[2])
-        } else if let order = query[.order].map(ListOrder.init) {
+        switch selection.result {
+        case .states: result = .list
+        case .revisions: result = .revisions
+        case .ranking(let text):
+            let order = ListOrder(text)
             let key = try RowCondition(value: order.value)
             (values, result, ranking) = ([key], .ranking(key: key), Ranking(order, limit: limit))
-        } else {
-            result = query[.revisions] == nil ? .list : .revisions
+        case .aggregate(let sum, let min, let max):
+            values = try [value(sum), value(min), value(max)]
+            result = .aggregate(sum: values[0], min: values[1], max: values[2])
         }
         isExact = if case .list = result { false } else { true }
         needsStates = values.contains { $0?.usesState ?? false }

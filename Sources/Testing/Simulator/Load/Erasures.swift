@@ -72,26 +72,25 @@ extension Simulation {
                     kind: kind.name, entity: name, name: "earn", payload: Array(#"{"cents":7}"#.utf8),
                     request: .key(Array("key-of-\(erasure.name)-\(offset)".utf8)), attempt: .again))
         }
-        func question(_ topic: ShardQuestion.Topic) -> Request {
-            var question = ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), topic: topic)
-            if case .erase = topic, erasure.number == 0 { question.requestKey = Array("erasure".utf8) }
-            if case .work = topic { question.workFilter = .timers(of: erasure.name) }
-            return .shard(question)
+        func question(_ content: ShardQuestion.Content) -> Request {
+            .shard(ShardQuestion(kind: kind.name, shard: UInt32(kind.shard(of: name)), content))
         }
         switch erasure.stage {
         case .using(let left): return command(left)
-        case .tracing: return question(.traces(of: name))
+        case .tracing: return question(.read(.traces(of: name)))
         case .reminding:
             let payload = #"{"milliseconds":\#(230 + erasure.number % 3 * 10)}"#
             return .command(
                 EntityCommand(
                     kind: kind.name, entity: name, name: "remind", payload: Array(payload.utf8),
                     request: .key(Array("reminder".utf8)), attempt: .again))
-        case .listing: return question(.work(after: 0, isParkedOnly: false))
+        case .listing: return question(.read(.work(after: 0, isParkedOnly: false, filter: .timers(of: erasure.name))))
         case .dropping(let work):
             erasure.dropsSent += 1
-            return question(.settle(work: work, isDropped: true))
-        case .erasing, .repeating: return question(.erase(name, traces: erasure.traces))
+            return question(.operation(.settle(work: work, isDropped: true)))
+        case .erasing, .repeating:
+            let key = erasure.number == 0 ? Array("erasure".utf8) : nil
+            return question(.operation(.erase(ErasureRequest(entity: name, traces: erasure.traces, key: key))))
         case .retrying: return command(1)
         case .reading, .checkingDrop:
             return .query(EntityQuery(kind: kind.name, entity: name, name: "", payload: [], consistency: .linearizable))

@@ -132,13 +132,12 @@ extension Simulation {
         case .activate(let shard):
             return .shard(
                 ShardQuestion(
-                    kind: runtime.name, shard: shard, topic: .activate(version: runtime.version, isDryRun: false)))
+                    kind: runtime.name, shard: shard, .operation(.activate(version: runtime.version, isDryRun: false))))
         case .rememberKeys(let shard, let seconds):
-            var question = ShardQuestion(kind: runtime.name, shard: shard, topic: .code)
-            question.keyWindow = try? KeyWindowChange(seconds: seconds, keepsLonger: false)
-            return .shard(question)
+            guard let change = try? KeyWindowChange(seconds: seconds, keepsLonger: false) else { return nil }
+            return .shard(ShardQuestion(kind: runtime.name, shard: shard, .operation(.setKeyWindow(change))))
         case .rebuild(let entity, let group, let node):
-            return .cluster(.replica(ReplicaInquiry(node: node, group: group, question: .remake([entity]))))
+            return .cluster(.replica(ReplicaInquiry(node: node, group: group, .rebuild([entity]))))
         case .register(let shards):
             command = .registerKind(
                 name: unregisteredKind ?? runtime.name, shards: shards, replication: scenario.replication)

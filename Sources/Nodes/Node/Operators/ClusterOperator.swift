@@ -1,11 +1,8 @@
-package import HoldfastDirectory
+package import HoldfastClient
+internal import HoldfastDirectory
 package import HoldfastEntities
-internal import HoldfastJSON
-package import HoldfastNode
 package import HoldfastPrimitives
 internal import HoldfastProtocol
-internal import HoldfastShards
-internal import Logging
 
 /// Changes a cluster for an operator, and records each act. HTTP, the command line and `--heal` share these acts.
 package protocol ClusterOperator {
@@ -57,6 +54,12 @@ extension ClusterOperator {
     package func activate(_ kind: String, version: UInt32) async throws {
         try await questions(about: kind).activate(version)
         await audit("activate", "\(kind) version \(version)")
+    }
+
+    package func set(_ settings: KindSettingsDocument) async throws {
+        let change = try KeyWindowChange(seconds: settings.rememberKeysSeconds, keepsLonger: false)
+        try await cluster.changeKeyWindow(of: settings.kind, change, timeout: timeout)
+        await audit("set", "\(settings.kind) to remember keys for \(change.seconds) s")
     }
 
     /// Rebuilds one state of a kind, or all, from their events.
@@ -136,38 +139,32 @@ extension ClusterOperator {
         try await change(.releaseTimers, "release", "timers")
         return suspended?.count ?? 0
     }
-}
 
-extension APIRequest: ClusterOperator {
-    var cluster: any ClusterAccess { backend }
-
-    /// Also writes the act to the node's log.
-    func audit(_ action: String, _ subject: String) async {
-        var logger = responder.configuration.logger
-        logger[metadataKey: "act"] = "\(action)"
-        logger[metadataKey: "object"] = "\(subject.prefix(200))"
-        logger[metadataKey: "caller"] = "\(caller?.name ?? "anybody: there are no tokens")"
-        logger.notice("an operator's act")
-        let act = OperatorAct(caller: caller?.name, source: "http", action: action, subject: subject)
-        // A task of its own, so that the act is recorded even if the caller disconnects.
-        if case .failure(let error) = await Task(operation: { try await backend.record(act, timeout: timeout) }).result
-        {
-            logger.warning("an operator's act may be missing in the cluster's log", metadata: ["error": "\(error)"])
-        }
+    /// Moves a consumer, and returns its new position.
+    package func resetConsumer(_ name: String, to start: FeedStart) async throws -> FeedPosition? {
+        let position = try await cluster.consumers(timeout: timeout).reset(name, to: start)
+        await audit("reset", "consumer \(name)")
+        return position
     }
-}
 
-/// An operator's act, as HTTP and `--json` show it.
-package struct ActDocument: Encodable, Sendable {
-    /// In ISO 8601.
-    package var time: String
-    package var caller: String?
-    package var source: String
-    package var action: String
-    package var subject: String
+    package func deleteConsumer(_ name: String) async throws {
+        try await cluster.consumers(timeout: timeout).delete(name)
+        await audit("delete", "consumer \(name)")
+    }
 
-    package init(_ act: OperatorAct) {
-        time = Timestamp.iso8601(milliseconds: act.time)
-        (caller, source, action, subject) = (act.caller, act.source, act.action, act.subject)
+    /// Returns before the rebuild has finished.
+    package func rebuildReadModel(_ name: String, of models: any ReadModelSet) async throws {
+        try await models.rebuild(name)
+        await audit("rebuild", "read model \(name)")
+    }
+
+    /// Skips the changes at which a read model is blocked, and returns them.
+    package func skipChanges(ofReadModel name: String, of models: any ReadModelSet) async throws
+        -> [ReadModelStanding.Stop]
+    {
+        let skipped = try await models.skip(name)
+        guard !skipped.isEmpty else { throw Failure(.notFound, "“\(name)” is not blocked; nothing was skipped") }
+        await audit("skip", "changes of read model \(name)")
+        return skipped
     }
 }

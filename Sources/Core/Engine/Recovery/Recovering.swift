@@ -1,20 +1,8 @@
-package import HoldfastDirectory
+internal import HoldfastDirectory
 internal import HoldfastEntities
-package import HoldfastPrimitives
-package import HoldfastProtocol
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastRaft
-
-/// A step of a `RecoveryPlan`. The node that gets it answers with its `Survey`, without a coordinator. Repeating a step
-/// changes nothing.
-package enum RecoveryRequest: Hashable, Codable, Sendable {
-    case survey
-    case freeze(lineage: [NodeID], epoch: UInt64, groups: [GroupID])
-    /// For the node that takes over the directory.
-    case takeOver(record: RecoveryRecord, source: String)
-
-    /// It is sent like a `DirectoryCommand`.
-    package var request: Request { .cluster(.directory(DirectoryMachine.encode(self))) }
-}
 
 /// A node's part in a recovery from a lost majority.
 extension Engine {

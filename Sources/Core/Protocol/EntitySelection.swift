@@ -1,0 +1,153 @@
+package import HoldfastEntities
+public import HoldfastJSON
+
+/// The parameters of a list of entities, by their names in HTTP. Routes, OpenAPI and typed clients follow from this list.
+/// They reach a shard's owner as fields of `EntitySelection`, and `EntityWalk` applies them.
+package enum ListParameter: String, CaseIterable, Sendable {
+    case condition = "where"
+    case select, prefix
+    case order = "order-by"
+    case sum, min, max
+
+    package var summary: String {
+        switch self {
+        case .condition: "An SQLite expression over id, revision and state: state->>'balance' < 10"
+        case .select: "What to return in place of each state: members, as in title,free, or an SQLite expression."
+        case .prefix: "Only ids that begin with it."
+        case .order: "Return only the first entities by this member or SQLite expression, as in: balance desc"
+        case .sum: "The member or SQLite expression to add up; an integer for each entity."
+        case .min: "The member or SQLite expression whose least value is wanted."
+        case .max: "The member or SQLite expression whose greatest value is wanted."
+        }
+    }
+
+    /// Refuses an empty text, which would count as none. It may come from a variable that is not set.
+    package func require(_ text: String?) throws(Failure) {
+        guard text?.isEmpty == true else { return }
+        throw Failure(.malformed, "`\(rawValue)` is empty; nothing happened. Give it a value, or leave it out")
+    }
+
+    /// Those that leave the states' type as it is, which typed clients offer.
+    package static let filters: [ListParameter] = [.condition, .prefix]
+}
+
+/// What a list of entities is to show. An empty text counts as none.
+package typealias ListQuery = [ListParameter: String]
+
+/// What an owner makes of the entities that it selects. Values are members or SQLite expressions.
+package enum ListResult: Hashable, Sendable {
+    /// Each with its state, or with what `EntitySelection.select` takes from it.
+    case states
+    /// Each without its state, for changes that expect a revision.
+    case revisions
+    /// Like `states`, but only the first ones in an order, as in `balance desc`.
+    case ranking(order: String)
+    /// No entities, but their `Aggregate`: the count, and each value that is not empty.
+    case aggregate(sum: String = "", min: String = "", max: String = "")
+
+    /// The expressions that it has.
+    var texts: [String] {
+        switch self {
+        case .states, .revisions: []
+        case .ranking(let order): [order]
+        case .aggregate(let sum, let min, let max): [sum, min, max]
+        }
+    }
+}
+
+/// Selects entities of a shard, in the order of their ids' bytes.
+public struct EntitySelection: Hashable, Sendable {
+    /// Only ids after this one; empty for all.
+    public var after: [UInt8]
+    /// Only ids that begin with these bytes.
+    public var prefix: [UInt8]
+    /// An SQLite expression over `id`, `revision` and `state`; empty for all.
+    public var condition: String
+    /// The most entities; a page may have fewer.
+    public var limit: UInt32
+    /// What to return in place of each state; empty for the whole. From wire version 3 on.
+    package var select = ""
+    /// Anything but `.states` needs wire version 4.
+    package var result = ListResult.states
+
+    public init(after: [UInt8] = [], prefix: [UInt8] = [], condition: String = "", limit: UInt32) {
+        self.after = after
+        self.prefix = prefix
+        self.condition = condition
+        self.limit = limit
+    }
+
+    /// The most entities in one answer.
+    public static let limitMax: UInt32 = 1_024
+    /// Bytes of states after which a page ends.
+    public static let pageBytesMax = 512 << 10
+    /// The longest condition, in bytes.
+    public static let conditionBytesMax = 1_024
+
+    /// Takes the prefix, the condition and `select` from the query.
+    package init(_ query: ListQuery, as result: ListResult = .states, after: [UInt8] = [], limit: UInt32) {
+        self.init(
+            after: after, prefix: Array((query[.prefix] ?? "").utf8), condition: query[.condition] ?? "", limit: limit)
+        (select, self.result) = (query[.select] ?? "", result)
+    }
+
+    /// All of its SQLite expressions and members' names.
+    package var expressions: [String] { [condition, select] + result.texts }
+
+    package func takes(_ entity: [UInt8]) -> Bool {
+        (prefix.isEmpty || entity.starts(with: prefix)) && (after.isEmpty || after.lexicographicallyPrecedes(entity))
+    }
+}
+
+/// A page of a shard's entities.
+public struct EntityPage: Codable, Hashable, Sendable {
+    public var entities: [ListedEntity]
+    /// The last id that was looked at; nil if there are no more.
+    public var next: String?
+    /// For a ranking: each entity's value. The entities are then the first in that order, of those that were looked at.
+    package var keys: [JSONValue]?
+    /// If it was asked for, in place of the entities.
+    package var aggregate: Aggregate?
+
+    public init(entities: [ListedEntity], next: String?) {
+        self.entities = entities
+        self.next = next
+    }
+}
+
+/// An entity in a list, in JSON as HTTP and the command line show it: `{"id":…,"revision":…,"state":…}`.
+public struct ListedEntity: Hashable, Sendable {
+    public var id: String
+    public var revision: UInt64
+    /// The state as JSON; nil if this program cannot read the entity.
+    public var state: JSONText?
+
+    public init(id: String, revision: UInt64, state: JSONText?) {
+        self.id = id
+        self.revision = revision
+        self.state = state
+    }
+}
+
+extension ListedEntity: Codable {
+    private enum CodingKeys: CodingKey { case id, revision, state, quarantined }
+
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        id = try container.decode(String.self, forKey: .id)
+        revision = try container.decode(UInt64.self, forKey: .revision)
+        let isQuarantined = try container.decodeIfPresent(Bool.self, forKey: .quarantined) ?? false
+        state = isQuarantined ? nil : try container.decode(JSONText.self, forKey: .state)
+    }
+
+    public func encode(to encoder: any Encoder) throws {
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        try container.encode(id, forKey: .id)
+        try container.encode(revision, forKey: .revision)
+        guard let state else {
+            try container.encodeNil(forKey: .state)
+            return try container.encode(true, forKey: .quarantined)
+        }
+        try container.encode(state, forKey: .state)
+    }
+}
