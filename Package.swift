@@ -260,7 +260,7 @@ let package = Package(
         .target(name: "Fragile", dependencies: ["Holdfast"], path: "Tests/Support/Fragile"),
         .executableTarget(name: "FragileNode", dependencies: ["Fragile"], path: "Tests/Support/FragileNode"),
         // An application and its next version, whose accounts are those of the tutorial. The first has the example's.
-        .application("BankBefore", in: "Bank/Before", ["HoldfastReadModels", "HoldfastWebhooks"]),
+        .application("BankBefore", in: "Bank/Before", ["HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
         .application("Bank", in: "Bank/After", ["HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
         .application("Baskets", in: "Baskets"),
         // The two versions of the tutorial's ticket shop.
