@@ -2,7 +2,7 @@ package import HoldfastOperations
 
 /// What an archiver keeps, and for how long.
 public struct ArchiveSettings: Hashable, Sendable {
-    /// How far back restores must reach; nil for ever. Nothing is deleted without `prunes`.
+    /// How far back restores must reach; nil forever. Nothing is deleted without `prunes`.
     public var reach: Duration?
     /// Whether to delete what no restore within `reach` needs. Those events are then gone for good.
     public var prunes: Bool

@@ -77,7 +77,8 @@ package struct Program: Sendable {
         let all: [(any ParsableCommand.Type)?] = [
             NodeCommand.self, builtInOnly(CounterCommand.self), EntityGroup.self, EventsCommand.self,
             ConsumerCommand.self, OutboxCommand.self, EffectsCommand.self, TimersCommand.self, KindsCommand.self,
-            CheckCommand.self, DoctorCommand.self, ClusterCommand.self, JournalCommand.self, ArchiveCommand.self, ProjectionCommand.self,
+            CheckCommand.self, DoctorCommand.self, ClusterCommand.self, JournalCommand.self, ArchiveCommand.self,
+            ProjectionCommand.self,
             ShellCommand.self, TokenCommand.self, builtInOnly(InitCommand.self), DevCommand.self, ClientCommand.self,
             BenchCommand.self, builtInOnly(CrashTestCommand.self), SimulateCommand.self, builtInOnly(DemoCommand.self),
             ManualCommand.self,

@@ -23,6 +23,8 @@ struct ArchivedErasures: Sendable {
 
     /// A new history may have an earlier one's erasures again.
     private var all: [Key: [UInt64: ArchivedErasure]] = [:]
+    /// By history, for the erasures in its own logs.
+    private var own: [UInt64: [GroupID: ErasureFilter]] = [:]
     private(set) var count: UInt64 = 0
     /// The objects that they were read from.
     var sources: Set<ErasuresName> = []
@@ -36,6 +38,7 @@ struct ArchivedErasures: Sendable {
     mutating func add(_ list: [ArchivedErasure]) {
         for one in list where !contains(one) {
             all[Self.key(one), default: [:]][one.history] = one
+            own[one.history, default: [:]][one.group, default: ErasureFilter()].add(one.erasure, before: one.index)
             count += 1
         }
     }
@@ -53,15 +56,9 @@ struct ArchivedErasures: Sendable {
     /// An erasure that first appears in a later history applies to all entries. One of an earlier history does not
     /// apply: either this one has it too, or a recovery has undone it and the entity lives.
     func filters(for history: UInt64) -> [GroupID: ErasureFilter] {
-        var filters: [GroupID: ErasureFilter] = [:]
-        var later: [ArchivedErasure] = []
-        for copies in all.values {
-            if let own = copies[history] {
-                filters[own.group, default: ErasureFilter()].add(own.erasure, before: own.index)
-            } else if let first = copies.values.min(by: { $0.history < $1.history }), first.history > history {
-                later.append(first)
-            }
-        }
+        var filters = own[history] ?? [:]
+        guard own.keys.contains(where: { $0 > history }) else { return filters }
+        let later = all.values.compactMap { $0.values.min { $0.history < $1.history } }.filter { $0.history > history }
         for var one in later.sorted(by: { ($0.history, $0.index) < ($1.history, $1.index) }) {
             // Its list of entries is about another log.
             (one.erasure.entries, one.erasure.first) = ([], .max)

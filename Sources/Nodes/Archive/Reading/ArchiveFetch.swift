@@ -59,11 +59,20 @@ extension Archive {
         for (var reader, limits) in zip(readers, try await limits(of: readers)) {
             if let since = selection.since { reader.skip(to: since) }
             excerpt.beginHistory()
-            while !(selection.until.map { reader.hasPassed($0) && excerpt.hasLaterRecords } ?? false),
-                let runs = try await reader.next()
-            {
-                try excerpt.add(runs, through: limits)
-                progress(done + reader.bytesRead, nil)
+            do {
+                while !reader.hasReached(limits),
+                    !(excerpt.hasLaterRecords && selection.until.map(reader.hasPassed) == true),
+                    let runs = try await reader.next()
+                {
+                    try excerpt.add(runs, through: limits)
+                    progress(done + reader.bytesRead, nil)
+                }
+            } catch  where error.isDamage {
+                // Damage after the selected time does not matter.
+                if let until = selection.until, let time = reader.moment?.time, time >= until { break }
+                let intact = reader.moment.map { "--until \($0.time.text), and a later --since," } ?? "A later --since"
+                throw OperationFailure.corrupt(
+                    "\(OperationFailure.describing(error).message) Nothing was made. \(intact) can fetch the rest.")
             }
             done += reader.bytesRead
         }

@@ -3,11 +3,12 @@ import HoldfastPrimitives
 
 /// The objects of an archive, with their sizes.
 struct Contents: Sendable {
-    var ends: [EndName: Int64]
-    var starts: [StartName: Int64]
-    var snapshots: [SnapshotName: Int64]
-    var parts: [PartName: Int64]
-    var log: [LogName: Int64]
+    let ends: [EndName: Int64]
+    let starts: [StartName: Int64]
+    let snapshots: [SnapshotName: Int64]
+    let parts: [PartName: Int64]
+    let log: [LogName: Int64]
+    private let partsBySnapshot: [UInt64: [PartName]]
 
     /// Lists in the reverse order of writing, so that what a listed object refers to is listed too.
     init(of archive: Archive) async throws {
@@ -16,6 +17,7 @@ struct Contents: Sendable {
         snapshots = try await archive.names(SnapshotName.self)
         parts = try await archive.names(PartName.self)
         log = try await archive.names(LogName.self)
+        partsBySnapshot = Dictionary(grouping: parts.keys, by: \.snapshot)
     }
 
     /// How many erasures the archive must have.
@@ -34,10 +36,15 @@ struct Contents: Sendable {
         }
     }
 
+    /// One object for each part that is there, by its number.
+    func presentParts(of snapshot: SnapshotName) -> [UInt64: PartName] {
+        let own = partsBySnapshot[snapshot.id]?.filter { $0.history == snapshot.history } ?? []
+        return Dictionary(own.map { ($0.number, $0) }, uniquingKeysWith: max)
+    }
+
     /// One object for each part, in order; nil if one is missing.
     func parts(of snapshot: SnapshotName) -> [PartName]? {
-        let own = parts.keys.filter { ($0.history, $0.snapshot) == (snapshot.history, snapshot.id) }
-        let newest = Dictionary(own.map { ($0.number, $0) }, uniquingKeysWith: max).values.sorted()
+        let newest = presentParts(of: snapshot).values.sorted()
         return newest.lazy.map(\.number).elementsEqual(0..<snapshot.parts) ? newest : nil
     }
 }

@@ -51,9 +51,16 @@ struct HistoryReader {
     /// Whether all entries that were recorded up to a time are read.
     func hasPassed(_ time: WallTime) -> Bool { moment.map { $0.time > time.adding(Self.margin) } ?? false }
 
+    /// Whether every log is read up to these entries; false if there are none.
+    func hasReached(_ limits: [GroupID: LogIndex]) -> Bool {
+        !limits.isEmpty && limits.allSatisfy { ends[$0.key]?.index ?? .zero >= $0.value }
+    }
+
     /// The new entries of the next object; nil after the last.
     mutating func next() async throws -> [Run]? {
-        guard isInSnapshot || nextRound <= lastRound || unread.first?.firstRound ?? .max <= lastRound else { return nil }
+        guard isInSnapshot || nextRound <= lastRound || unread.first?.firstRound ?? .max <= lastRound else {
+            return nil
+        }
         let mayBeginAnywhere = isInSnapshot || isExcerpt
         guard case (var piece, let name)? = try await nextPiece() else { return nil }
         try piece.apply(filters)
@@ -71,14 +78,12 @@ struct HistoryReader {
     private mutating func nextPiece() async throws -> (Piece, name: String)? {
         for _ in 0..<Archive.listingsMax {
             if isInSnapshot {
-                let wanted = (snapshot.history, snapshot.id, nextPart)
-                let name = contents.parts.keys.filter { ($0.history, $0.snapshot, $0.number) == wanted }.max()
-                if let name, let piece = try await archive.read(name) {
+                if let name = contents.presentParts(of: snapshot)[nextPart], let piece = try await archive.read(name) {
                     nextPart += 1
                     bytesRead += contents.parts[name] ?? 0
                     return (piece, name.text)
                 }
-                contents.parts = try await archive.names(PartName.self)
+                contents = try await Contents(of: archive)
             } else {
                 if let name = unread.first, name.firstRound <= nextRound, let piece = try await archive.read(name) {
                     read.insert(unread.removeFirst())
@@ -86,10 +91,12 @@ struct HistoryReader {
                     bytesRead += contents.log[name] ?? 0
                     return (piece, name.text)
                 }
-                contents.log = try await archive.names(LogName.self)
+                contents = try await Contents(of: archive)
                 let from = min(nextRound, unread.first?.firstRound ?? nextRound)
                 unread =
-                    contents.log.keys.filter { $0.history == snapshot.history && $0.lastRound >= from && !read.contains($0) }
+                    contents.log.keys.filter {
+                        $0.history == snapshot.history && $0.lastRound >= from && !read.contains($0)
+                    }
                     .sorted()[...]
                 if nextRound > lastRound, unread.first?.firstRound ?? .max > lastRound { return nil }
             }

@@ -5,6 +5,7 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
 package import Logging
+import Synchronization
 
 /// Copies a cluster's new entries into its archive, round after round. It is a client: no command waits for it.
 package actor Archiver {
@@ -32,6 +33,7 @@ package actor Archiver {
     /// Why the next round begins a new history.
     private var broken: BrokenHistory?
     private var isInRound = false
+    private nonisolated let hasArchived = Atomic(false)
     /// The snapshot before which pruning was last suggested.
     var suggestedStart: SnapshotName?
 
@@ -46,13 +48,22 @@ package actor Archiver {
     }
 
     /// Archives until the task is cancelled, or a round fails. It may be called again after either.
+    /// - Throws: a `Failure`, whose message the lease reports to the cluster.
     package func run(lease: ArchiveLease) async throws {
+        do { try await runRounds(lease) } catch {
+            guard !(error is Failure), let failure = OperationFailure(of: error) else { throw error }
+            throw Failure(Failure.Code(failure.code), failure.message)
+        }
+    }
+
+    private func runRounds(_ lease: ArchiveLease) async throws {
         try await lease.begin(archive: try await open(expecting: lease.archive).id)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask {
                 while true {
                     let started = ContinuousClock.now
                     let (ends, problem) = try await self.round()
+                    self.hasArchived.store(true, ordering: .relaxed)
                     lease.archived(ends.mapValues { ($0.index, $0.term) }, problem: problem)
                     try await Task.sleep(until: started + Self.interval)
                 }
@@ -69,10 +80,29 @@ package actor Archiver {
         }
     }
 
-    /// Whether an error of `run` will recur until somebody changes the archiver's settings.
-    package static func isPermanent(_ error: any Error) -> Bool {
+    /// Whether an error of `run` points to wrong settings. Once a round has succeeded, none does.
+    package nonisolated func isPermanent(_ error: any Error) -> Bool {
         let codes = ["other-cluster", "other-archive", "newer-version", "store-denied", "not-found", "usage"]
-        return (error as? OperationFailure).map { codes.contains($0.code) } ?? false
+        return !hasArchived.load(ordering: .relaxed) && codes.contains(OperationFailure.describing(error).code)
+    }
+
+    /// Reports wrong settings at once, also if this archiver must wait for another. It writes nothing.
+    package func checkStore() async throws {
+        do {
+            if let found = try await Archive.find(in: store) {
+                try requireOwn(found, try await cluster.clusterMap().cluster)
+            }
+        } catch {
+            if isPermanent(error) { throw error }
+        }
+    }
+
+    private func requireOwn(_ archive: Archive, _ own: UniqueID) throws(OperationFailure) {
+        guard archive.cluster != own else { return }
+        throw OperationFailure(
+            .refused, "other-cluster",
+            "\(store.address) has the archive of cluster \(archive.cluster), and this is cluster \(own). Nothing was "
+                + "written. Give each cluster a folder or prefix of its own, also one that was restored.")
     }
 
     /// Finds the archive in the store, or creates it.
@@ -83,12 +113,7 @@ package actor Archiver {
         let own = try await cluster.clusterMap().cluster
         var found = try await Archive.find(in: store)
         if found == nil, expected == nil { found = try await Archive.create(in: store, for: own) }
-        if let found, found.cluster != own {
-            throw OperationFailure(
-                .refused, "other-cluster",
-                "\(store.address) has the archive of cluster \(found.cluster), and this is cluster \(own). Nothing was "
-                    + "written. Give each cluster a folder or prefix of its own, also one that was restored.")
-        }
+        if let found { try requireOwn(found, own) }
         guard let found, expected ?? found.id == found.id else {
             throw OperationFailure(
                 .refused, "other-archive",
@@ -174,7 +199,9 @@ package actor Archiver {
             return Head(history: history.id, ends: reader.ends)
         }
         guard let piece = try await archive.read(newest) else { throw Overtaken() }
-        var found = Head(history: history.id, round: newest.lastRound, ends: [:], moment: piece.moment, through: history.moments?.upperBound ?? .zero, marker: history.end)
+        var found = Head(
+            history: history.id, round: newest.lastRound, ends: [:], moment: piece.moment,
+            through: history.moments?.upperBound ?? .zero, marker: history.end)
         for run in piece.runs { found.ends[run.group] = run.end }
         if history.end?.round != newest.lastRound {
             try await markEnd(of: &found, in: archive, replacing: Array(contents.ends.keys))
@@ -225,7 +252,8 @@ package actor Archiver {
     }
 
     /// Stores the erasures, then the piece, then its marker: each refers only to what is stored before it.
-    private func put(_ batch: inout RoundBatch, at time: WallTime, to archive: Archive, _ head: inout Head) async throws {
+    private func put(_ batch: inout RoundBatch, at time: WallTime, to archive: Archive, _ head: inout Head) async throws
+    {
         let markers = try await archive.names(EndName.self).keys
         guard markers.filter({ $0.history >= head.history }).max() == head.marker else { throw Overtaken() }
         let piece = batch.take()
@@ -240,7 +268,8 @@ package actor Archiver {
             }, to: archive)
         head.round += 1
         head.through = piece.moment?.time ?? head.through
-        let name = LogName(history: history, firstRound: head.round, lastRound: head.round, time: time, through: head.through)
+        let name = LogName(
+            history: history, firstRound: head.round, lastRound: head.round, time: time, through: head.through)
         try await archive.put(piece, as: name, without: erasures)
         for run in piece.runs { head.ends[run.group] = run.end }
         head.moment = piece.moment

@@ -79,7 +79,7 @@ extension Archiver {
         var open: (block: Range<UInt64>?, bytes: Int64, lastRound: UInt64) = (nil, 0, 0)
         for name in history.log where name.lastRound >= history.snapshots.first?.round ?? 0 {
             let (block, bytes) = (block(of: name), contents.log[name] ?? 0)
-            // A piece whose rounds another has too is merged whatever their size, or it would stay for ever.
+            // A piece whose rounds another has too is merged whatever their size, or it would stay forever.
             let fits = name.firstRound == open.lastRound + 1 && open.bytes &+ bytes <= settings.pieceBytes
             if !sets.isEmpty, name.firstRound <= open.lastRound || (block != nil && block == open.block && fits) {
                 sets[sets.count - 1].append(name)
@@ -175,8 +175,8 @@ extension Archiver {
             })
         guard let reach = settings.reach else { return }
         let oldest = WallTime.now.adding(.zero - reach)
-        let usable = contents.histories.filter { $0.moments != nil }.flatMap { history in
-            history.snapshots.filter {
+        let usable = contents.histories.filter { $0.moments != nil }.compactMap { history in
+            history.snapshots.last {
                 // A history without trimmed shards can go back further than it exists, but lacks what it has replaced.
                 max($0.from, WallTime(of: history.id)) <= oldest && contents.parts(of: $0) != nil
                     && history.missingRound(after: $0) == nil
@@ -189,11 +189,13 @@ extension Archiver {
         let snapshots = contents.snapshots.keys.filter { $0 < first }
         guard !log.isEmpty || !parts.isEmpty || !snapshots.isEmpty else { return }
         let metadata: Logger.Metadata = [
-            "objects": "\(log.count + parts.count)", "bytes": "\(log.values.reduce(0, &+) &+ parts.values.reduce(0, &+))",
+            "objects": "\(log.count + parts.count)",
+            "bytes": "\(log.values.reduce(0, &+) &+ parts.values.reduce(0, &+))",
         ]
         guard settings.prunes else {
             if exchange(&suggestedStart, with: first) != first {
-                logger.info("no restore within the reach needs some objects; pruning would delete them", metadata: metadata)
+                logger.info(
+                    "no restore within the reach needs some objects; pruning would delete them", metadata: metadata)
             }
             return
         }

@@ -31,7 +31,7 @@ struct ArchiveRun: AsyncParsableCommand {
     var to: String
 
     @Option(
-        help: ArgumentHelp("How far back restores must reach, as in 30d. Default: for ever.", valueName: "time"),
+        help: ArgumentHelp("How far back restores must reach, as in 30d. Default: forever.", valueName: "time"),
         transform: duration)
     var reach: Duration?
 
@@ -39,7 +39,8 @@ struct ArchiveRun: AsyncParsableCommand {
     var prune = false
 
     @Option(
-        help: ArgumentHelp("Remove erased entities from the stored objects within this time. Default: 24h.", valueName: "time"),
+        help: ArgumentHelp(
+            "Remove erased entities from the stored objects within this time. Default: 24h.", valueName: "time"),
         transform: duration)
     var eraseWithin: Duration?
 
@@ -47,7 +48,9 @@ struct ArchiveRun: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     @Sendable private static func duration(_ text: String) throws -> Duration {
-        guard let period = Period(text) else { throw ValidationError("it must be a time such as 90s, 10m, 24h or 30d.") }
+        guard let period = Period(text) else {
+            throw ValidationError("it must be a time such as 90s, 10m, 24h or 30d.")
+        }
         return .seconds(period.seconds)
     }
 
@@ -59,8 +62,12 @@ struct ArchiveRun: AsyncParsableCommand {
         let logger = Logger(label: "holdfast") { _ in LineLogHandler(program: .current) }
         let archiving = Task { [cluster] in
             try await cluster.withCluster { cluster in
-                let archiver = Archiver(of: cluster, to: try location.open(creating: true), settings: settings, logger: logger)
-                try await cluster.whileArchiving(to: location.address, logger: logger, isPermanent: Archiver.isPermanent) {
+                let archiver = Archiver(
+                    of: cluster, to: try location.open(creating: true), settings: settings, logger: logger)
+                try await archiver.checkStore()
+                try await cluster.whileArchiving(
+                    to: location.address, logger: logger, isPermanent: archiver.isPermanent
+                ) {
                     try await archiver.run(lease: $0)
                 }
             }
@@ -135,7 +142,8 @@ struct ArchiveFetch: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Only what was recorded then or later: 2026-03-01T12:00:00Z, or 10m for ten minutes ago.", valueName: "time"),
+            "Only what was recorded then or later: 2026-03-01T12:00:00Z, or 10m for ten minutes ago.", valueName: "time"
+        ),
         transform: { try PastMoment($0, now: Date()).time })
     var since: WallTime?
 
@@ -155,7 +163,9 @@ struct ArchiveFetch: AsyncParsableCommand {
     func run() async throws {
         let archive = try await Archive.open(try store.location(from).open())
         let target = try DurableFile.resolved(to)
-        guard Paths.status(of: target) == nil else { throw CommandFailure.usage("\(to) already exists: name a new file") }
+        guard Paths.status(of: target) == nil else {
+            throw CommandFailure.usage("\(to) already exists: name a new file")
+        }
         let folder = try NewFolder(target, for: "fetch")
         defer { folder.discard() }
         let selection = FetchSelection(kind: kind, entity: entity, since: since, until: until)

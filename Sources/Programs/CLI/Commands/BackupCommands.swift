@@ -133,7 +133,8 @@ struct JournalRestore: AsyncParsableCommand {
             """)
 
     @Option(
-        help: ArgumentHelp("A backup, a stopped node's journal.db, or an archive: a folder or s3://BUCKET/PREFIX.", valueName: "path"),
+        help: ArgumentHelp(
+            "A backup, a stopped node's journal.db, or an archive: a folder or s3://BUCKET/PREFIX.", valueName: "path"),
         completion: .file())
     var from: String
 
@@ -197,7 +198,8 @@ struct JournalRestore: AsyncParsableCommand {
             try await archive.writeJournal(in: scratch, until: until, isPartial: partial, progress: $0)
         }
         journal.notes.forEach(StandardError.line)
-        return Report(summary: try restore(journal.path, until: nil, to: draft, shards: shards), archive: journal.origin)
+        return Report(
+            summary: try restore(journal.path, until: nil, to: draft, shards: shards), archive: journal.origin)
     }
 
     private func requireCluster(_ found: UniqueID?) throws {
@@ -206,7 +208,9 @@ struct JournalRestore: AsyncParsableCommand {
             .refused, "other-cluster", "\(from) belongs to cluster \(found), not to \(cluster). Nothing was made.")
     }
 
-    private func restore(_ path: String, until: WallTime?, to draft: String, shards: [String: Int]) throws -> Restoration.Summary {
+    private func restore(_ path: String, until: WallTime?, to draft: String, shards: [String: Int]) throws
+        -> Restoration.Summary
+    {
         let source = try BackupSource(path)
         let reader = source.reader
         defer { reader.close() }

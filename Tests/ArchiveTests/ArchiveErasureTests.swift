@@ -1,0 +1,115 @@
+import Foundation
+import HoldfastEntities
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+import Testing
+
+@testable import HoldfastArchive
+
+@Suite(.serialized, .timeLimit(.minutes(2))) struct ArchiveErasureTests {
+    @Test(arguments: [nil, 20])
+    func `an erased entity leaves restores and fetches at once, and the objects with the next search`(retained: Int?)
+        async throws
+    {
+        try await ArchivedNode.run(retaining: retained) { test in
+            let archiver = test.archiver { ($0.pieceBytes, $0.roundsPerMerge) = (1_000, 1_000) }
+            for step in 0..<3 {
+                try await test.add(15, to: "alice", note: "secret")
+                try await test.add()
+                try await archiver.round()
+                if step == 2, retained != nil { try await test.awaitTrimming(through: 10, of: "alice") }
+                #expect(await archiver.keepUp())
+            }
+            #expect(try await test.objects("snapshots/").count == (retained == nil ? 1 : 2))
+            let before = try await test.moment()
+            let revision = try await test.wallets["alice"].erase()
+            try await archiver.round()
+            #expect(test.hasBytes("secret", in: test.path))
+            #expect(try await test.archive.status().pendingErasures == 1)
+
+            for isRewritten in [false, true] {
+                if isRewritten { #expect(await archiver.keepUp()) }
+                #expect(try await test.fetched("SELECT count(*) FROM journal WHERE entity = 'alice'") == 0)
+                for until in [before, nil] {
+                    let folder = try await test.restore(until: until)
+                    #expect(!test.hasBytes("secret", in: folder) && !test.hasBytes("alice", in: folder))
+                    let (node, wallets) = try await ArchivedNode.start(folder)
+                    #expect(try await wallets["a"].state().state.balance == 3)
+                    #expect(try await wallets["alice"].send(Wallet.Add(amount: 1)).revision == revision + 1)
+                    await node.stop()
+                }
+            }
+            #expect(!test.hasBytes("secret", in: test.path) && !test.hasBytes("alice", in: test.path))
+            let status = try await test.archive.verify()
+            #expect(status.problems == [] && status.erasures == 1 && status.pendingErasures == 0)
+
+            // The id may be used again.
+            try await test.add(2, to: "alice")
+            try await archiver.round()
+            #expect(await archiver.keepUp())
+            #expect(try await test.restored(["alice"]) == [2])
+        }
+    }
+
+    @Test func `the archive is searched at most twice within the time for erasures`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver { ($0.eraseWithin, $0.roundsPerMerge) = (.seconds(3_600), 1_000) }
+            for id in ["alice", "bob"] { try await test.add(to: id) }
+            try await archiver.round()
+            for id in ["alice", "bob"] {
+                _ = try await test.wallets[id].erase()
+                try await archiver.round()
+                #expect(await archiver.keepUp())
+            }
+            #expect(!test.hasBytes("alice", in: test.path) && test.hasBytes("bob", in: test.path))
+            #expect(await test.archiver { $0.roundsPerMerge = 1_000 }.keepUp())
+            #expect(!test.hasBytes("bob", in: test.path))
+        }
+    }
+
+    @Test func `a message arrives although its sender is erased after the restored moment`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver()
+            func time(of id: String) async throws -> Int64? {
+                try await archiver.round()
+                return try await test.fetched("SELECT max(recorded_at) FROM journal WHERE entity = '\(id)'")
+            }
+            var (count, sent, arrived): (Int, Int64?, Int64?) = (0, nil, nil)
+            // Until a message takes more than a millisecond.
+            while sent == arrived {
+                try await test.wallets["alice"].send(Wallet.Pay(to: "bob"))
+                count += 1
+                while try await !test.node.questions(about: "wallet").work().isEmpty {
+                    try await Task.sleep(for: .milliseconds(10))
+                }
+                (sent, arrived) = (try await time(of: "alice"), try await time(of: "bob"))
+            }
+            _ = try await test.wallets["alice"].erase()
+            try await archiver.round()
+            let moment = WallTime(milliseconds: try #require(sent))
+            #expect(try await test.restored(["alice", "bob"], until: moment) == [0, count])
+        }
+    }
+
+    @Test func `an erasure that rewrites pieces while a restore reads them is in that restore`() async throws {
+        try await ArchivedNode.run { test in
+            let (archiver, wallets) = (test.archiver { $0.roundsPerMerge = 1_000 }, test.wallets)
+            for _ in 0..<3 {
+                try await test.add(to: "alice", note: "secret")
+                try await test.add()
+                try await archiver.round()
+            }
+            let store = WatchedStore(test.path) { operation, name in
+                guard operation == .get, name.hasPrefix("log/"), name.contains("-2-2-") else { return }
+                _ = try? await wallets["alice"].erase()
+                _ = try? await archiver.round()
+                await archiver.keepUp()
+            }
+            let folder = try await test.restore(from: store)
+            #expect(!test.hasBytes("secret", in: folder))
+            #expect(try await ArchivedNode.balances(["alice", "a"], in: folder) == [0, 3])
+        }
+    }
+}
