@@ -248,7 +248,8 @@ let package = Package(
         .testTarget(name: "LinearizabilityTests", dependencies: ["HoldfastLinearizability"]),
         .testTarget(name: "OperationsTests", dependencies: ["HoldfastOperations"]),
         .testTarget(
-            name: "ArchiveTests", dependencies: ["HoldfastArchive", "HoldfastS3", .nioCore, .nioHTTP1, .nioPosix]),
+            name: "ArchiveTests", dependencies: ["HoldfastArchive", "HoldfastS3", .nioCore, .nioHTTP1, .nioPosix],
+            exclude: ["Golden"]),
         .testTarget(name: "ProcessesTests", dependencies: ["HoldfastProcesses"]),
         .testTarget(
             name: "GatewayTests",
