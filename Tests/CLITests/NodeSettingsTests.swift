@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastNode
 import HoldfastOperations
 import Logging
 import Testing
@@ -35,6 +36,21 @@ import Testing
             let failure = error as? CommandFailure
             #expect(failure?.kind == .usage && failure?.message.contains(word) ?? false, "line \(line): \(error)")
         }
+    }
+
+    @Test func `the archive's settings are checked, and none is ignored`() async throws {
+        let node = try await settings(#"{"data": "d", "archive": "a", "archive-reach": "35d", "archive-prune": true}"#)
+        #expect(try node.configuration(logger: .silent).archiver != nil)
+        for (members, word) in [
+            (#""archive-reach": "35d""#, "without the setting `archive`"),
+            (#""s3-path-style": true"#, "without the setting `archive`"),
+            (#""archive": "a", "archive-erase-within": "soon""#, "with a unit"),
+            (#""archive": "a", "archive-prune": true"#, "needs its reach"),
+            (#""archive": "a", "s3-region": "r""#, "is a folder"),
+        ] {
+            await refuses(word) { try await settings(#"{"data": "d", \#(members)}"#).check() }
+        }
+        #expect(ResolvedSettings.shown("s3://key:secret@bucket") == "(hidden)")
     }
 
     @Test func `a file sets what it names, in JSON and in YAML`() async throws {

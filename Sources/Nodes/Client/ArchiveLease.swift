@@ -9,9 +9,6 @@ internal import Synchronization
 
 /// The right to write the cluster's archive, until another archiver takes over.
 package final class ArchiveLease: Sendable {
-    /// Greater than that of every earlier archiver.
-    package let number: UInt64
-
     private struct State {
         var archive: UniqueID?
         /// Not yet reported.
@@ -19,6 +16,7 @@ package final class ArchiveLease: Sendable {
         var error: String?
     }
 
+    private let number: UInt64
     private let cluster: any ClusterAccess
     private let archiver: ArchiverIdentity
     private let logger: Logger
@@ -51,21 +49,12 @@ package final class ArchiveLease: Sendable {
         }
     }
 
-    /// Renews the lease, so that no other archiver begins in the next seconds.
-    /// - Throws: if another has taken over, or the coordinator does not answer.
-    package func confirm() async throws(Failure) {
-        guard try await renew() else { throw Self.taken }
-    }
-
     /// Reports a round: the last archived entry of each group. To be called after idle rounds too.
     /// - Parameter problem: why some groups are not up to date; nil if all are.
     package func archived(_ ends: [GroupID: (index: LogIndex, term: Term)], problem: String? = nil) {
         let positions = ends.map { ArchivePosition(group: $0.key, index: $0.value.index, term: $0.value.term) }
         note(problem, positions)
     }
-
-    /// Reports why a round has failed.
-    package func failed(_ reason: String) { note(reason, nil) }
 
     private func note(_ error: String?, _ positions: [ArchivePosition]?) {
         let before = state.withLock { state in
@@ -80,11 +69,11 @@ package final class ArchiveLease: Sendable {
 
     /// Positions whose report is lost go with the next round's.
     /// - Returns: false if another archiver has taken over.
-    private func renew(timeout: Duration = .seconds(10)) async throws(Failure) -> Bool {
+    private func renew() async throws(Failure) -> Bool {
         let progress = state.withLock {
             ArchiveProgress(lease: number, positions: $0.positions.take(), error: $0.error)
         }
-        return holds(try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), timeout).record)
+        return holds(try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), .seconds(1)).record)
     }
 
     /// Returns when another archiver has taken over, or `body` has returned.
@@ -95,7 +84,7 @@ package final class ArchiveLease: Sendable {
     ) async throws -> Bool {
         try await withThrowingTaskGroup(of: Bool.self) { group in
             group.addTask { [self] in
-                while (try? await renew(timeout: .seconds(1))) != false { try await Task.sleep(for: Self.interval) }
+                while (try? await renew()) != false { try await Task.sleep(for: Self.interval) }
                 return false
             }
             group.addTask { [self] in
@@ -107,7 +96,7 @@ package final class ArchiveLease: Sendable {
                         try Task.checkCancellation()
                         if error as? Failure == Self.taken { return false }
                         if isPermanent(error) { throw error }
-                        failed((error as? Failure)?.message ?? "\(error)")
+                        note((error as? Failure)?.message ?? "\(error)", nil)
                     }
                     try await Task.sleep(for: .seconds(1))
                 }

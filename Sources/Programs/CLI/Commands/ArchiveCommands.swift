@@ -12,7 +12,7 @@ struct ArchiveCommand: ParsableCommand {
         commandName: "archive",
         abstract: "Copy a cluster's history continuously to a folder or to S3, and read it there.",
         discussion: "`holdfast journal restore --from` and `holdfast journal verify --from` also take an archive.",
-        subcommands: [ArchiveRun.self, ArchiveStatusCommand.self, ArchiveFetch.self])
+        subcommands: [ArchiveRun.self, ArchiveStatusCommand.self, ArchiveFetch.self, ArchiveStop.self])
 }
 
 struct ArchiveRun: AsyncParsableCommand {

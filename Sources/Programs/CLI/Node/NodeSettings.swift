@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastArchive
 import HoldfastEngine
 import HoldfastGateway
 import HoldfastNode
@@ -18,12 +19,15 @@ struct NodeSettings {
     var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
     var logLevelName, zone, preferredZone: String?
     var copyBytesPerSecond, entityMemoryBytes, stateBytesMax, keysMax: Int?
+    var archive, archiveReach, archiveEraseWithin, s3Endpoint, s3Region, s3Credentials: String?
+    var archivePrune, s3PathStyle: Bool?
 
     var logLevel: Logger.Level? { logLevelName.flatMap { Logger.Level(rawValue: $0) } }
 
     /// Whether a text is itself a key or token, rather than the name of a file that contains one.
     static func isSecret(_ text: String) -> Bool {
         text.contains("-----BEGIN") || text.hasPrefix("hf_") || text.contains("\n")
+            || StoreLocation.mayHoldSecret(text) || text.lowercased().contains("aws_secret_access_key")
     }
 
     func check() throws(CommandFailure) {
@@ -43,6 +47,8 @@ struct NodeSettings {
         }
         try checkHTTP()
         try checkHealing()
+        var node = parts.node
+        try addArchive(to: &node)
         let raft = parts.node.engine.raft
         if heartbeatIntervalMilliseconds != nil, raft.heartbeatInterval * 2 > raft.electionTimeout {
             throw .usage(
@@ -61,6 +67,29 @@ struct NodeSettings {
         guard (name ?? "").isEmpty else {
             throw .usage("--heal needs a generated name, as the lost member keeps its own: leave --name out")
         }
+    }
+
+    private func addArchive(to configuration: inout NodeConfiguration) throws(CommandFailure) {
+        guard let archive else {
+            let unused = Setting.all.first {
+                ($0.key.hasPrefix("archive-") || $0.key.hasPrefix("s3-")) && ![nil, "false"].contains($0.text(self))
+            }
+            guard let unused else { return }
+            throw .usage("\(unused.key) has no effect without the setting `archive`: add that, or leave it out")
+        }
+        func duration(_ key: String, _ text: String?) throws(CommandFailure) -> Duration? {
+            guard let text else { return nil }
+            guard let period = Period(text) else {
+                throw .usage("\(key) is “\(text)”; it must be a whole number with a unit: 90s, 10m, 2h or 35d")
+            }
+            return .seconds(period.seconds)
+        }
+        var settings = ArchiveSettings()
+        (settings.reach, settings.prunes) = (try duration("archive-reach", archiveReach), archivePrune ?? false)
+        settings.eraseWithin = try duration("archive-erase-within", archiveEraseWithin) ?? settings.eraseWithin
+        let s3 = S3Options(
+            endpoint: s3Endpoint, region: s3Region, isPathStyle: s3PathStyle ?? false, credentialsFile: s3Credentials)
+        try configuration.archive(to: archive, s3: s3, settings: settings)
     }
 
     private func checkHTTP() throws(CommandFailure) {
@@ -119,6 +148,7 @@ struct NodeSettings {
         configuration.effects = Program.current.effects
         configuration.logger = logger
         configuration.tls = try tls()
+        try addArchive(to: &configuration)
         Program.current.configure(&configuration)
         return configuration
     }

@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastArchive
 import HoldfastDirectory
 import HoldfastEngine
 import HoldfastGateway
@@ -114,7 +115,8 @@ extension Setting {
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
             defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
-            "Shards of each kind; fixed once the kind is registered."),
+            "Shards of each new kind. Only `journal restore --shards` changes them later, and the earlier number "
+                + "stays valid here."),
         Setting(
             "retain", \.retain, .number(0...1 << 40), "entries",
             "Keep this many of each shard's newest entries, and all after its checkpoint. Without it, the whole "
@@ -123,6 +125,28 @@ extension Setting {
         Setting(
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,
             "With --retain, keep up to this many more entries for consumers that have not acknowledged them."),
+        Setting(
+            "archive", \.archive, .text, "folder|url",
+            "Archive the cluster to a shared folder or s3://BUCKET/PREFIX, one node at a time. With it, --retain "
+                + "deletes only what is archived."),
+        Setting(
+            "archive-reach", \.archiveReach, .text, "time",
+            "How far back restores from the archive must reach, as in 35d. Without it, to the beginning."),
+        Setting(
+            "archive-prune", \.archivePrune, .flag, defaultText: "false",
+            "Delete from the archive what no restore within --archive-reach needs."),
+        Setting(
+            "archive-erase-within", \.archiveEraseWithin, .text, "time",
+            defaultText: "\(Period(seconds: ArchiveSettings().eraseWithin.components.seconds))",
+            "How soon an erased entity is removed from the archive's objects."),
+        Setting("s3-endpoint", \.s3Endpoint, .text, "url", "The archive's S3 server, if it is not Amazon's."),
+        Setting("s3-region", \.s3Region, .text, "name", "The region of the archive's bucket."),
+        Setting(
+            "s3-path-style", \.s3PathStyle, .flag, defaultText: "false",
+            "Name the archive's bucket in the path instead of the host name."),
+        Setting(
+            "s3-credentials", \.s3Credentials, .text, "file",
+            "The bucket's keys, in the format of ~/.aws/credentials. Without it, the AWS_* variables."),
         Setting(
             "checkpoint-entries", \.checkpointEntries, .number(1...1 << 30), "entries",
             sets: \.node.engine.checkpointEntries,
