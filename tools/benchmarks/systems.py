@@ -203,6 +203,9 @@ class Holdfast(System):
             self.start_node()
         self.command("cluster", "wait", self.nodes, "--settled", "--timeout", 120)
 
+    def node_options(self):
+        return []
+
     def start_node(self):
         """Starts the first node that is not running."""
         number = len(self.processes)
@@ -213,7 +216,8 @@ class Holdfast(System):
             self.program, "node", "--data", self.folder / str(number), "--listen", f"127.0.0.1:{port}",
             "--log-level", "warning", *(["--seed", f"127.0.0.1:{self.ports[0][0]}"] if number else []),
             *(["--shards", self.shards] if self.shards else []),
-            *(["--http", f"127.0.0.1:{http_port}"] if self.has_http else []), env=self.environment)
+            *(["--http", f"127.0.0.1:{http_port}"] if self.has_http else []), *self.node_options(),
+            env=self.environment)
         wait_until("a node's `ready`", lambda: "ready" in self.processes[number].check().splitlines())
 
     def command(self, *arguments):
