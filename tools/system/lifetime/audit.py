@@ -1,10 +1,11 @@
 """Brings a life to rest, and checks the claims."""
 
 import functools
+import signal
 import time
 from datetime import UTC, datetime
 
-from . import books, claims, counters, questions
+from . import archive, books, claims, counters, questions
 from .cluster import Node, query
 from .descriptions import DESCRIPTIONS, difference
 from .life import Life, Moment
@@ -115,8 +116,11 @@ def last_audit(life: Life) -> None:
     life.judge.eventually("orders", lambda: books.orders(life, awaits_timers=True))
     if life.cluster.is_upgraded:
         life.judge.eventually("counters", lambda: counters.unexpired(life))
+    if life.cluster.archive and life.cluster.archive.began:
+        archive.check(life, life.cluster.archive)
     audit_followers(life)
     life.cluster.look("journal verify")
+    archive.stop_archiver(life, signal.SIGTERM)
     for worker in life.workers:
         worker.stop()
     for node in life.cluster.nodes:

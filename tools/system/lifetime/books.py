@@ -168,15 +168,18 @@ def _history(model: Model, entity: Entity, events: list[Any], is_whole: bool) ->
 def feeds(life: Life, kind: str) -> str | None:
     events = feed(life, kind)
     trimmed = life.cluster.trimmable(life.cluster.log_ends())
+    return wrong_events(life, kind, events, trimmed, is_whole=life.settings.retain is None)
+
+
+def wrong_events(life: Life, kind: str, events: list[Any], trimmed: Mapping[str, int], *, is_whole: bool) -> str | None:
     if unwanted := _unwanted(life.model, events):
         life.judge.expect("nothing-happened", unwanted[0] != "nothing-happened", unwanted[1])
         return unwanted[1]
     if problem := missing(life.model.recorded(kind), events, trimmed):
-        return f"in the feed of {kind}, {problem}"
+        return f"among the events of {kind}, {problem}"
     histories = defaultdict(list)
     for event in events:
         histories[Entity(kind, event["id"])].append(event)
-    is_whole = life.settings.retain is None
     return next(filter(None, (_history(life.model, *each, is_whole) for each in histories.items())), None)
 
 

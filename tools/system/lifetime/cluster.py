@@ -10,6 +10,7 @@ import signal
 import sqlite3
 import time
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -49,6 +50,25 @@ class Node(Service):
         return self.is_running and "ready" in Path(f"{self.name}.out").read_text()
 
 
+@dataclass
+class Archive:
+    # Archivers reach the folder through this link, which is broken while the store is away.
+    mount: str
+    is_by_nodes: bool
+    # The time at which its first copy was known to be complete.
+    began: str | None = None
+    # The last entry of each shard that may have been trimmed before.
+    lacks: dict[str, int] = field(default_factory=dict)
+    # Those that `archive run` was pointed at.
+    ports: set[int] = field(default_factory=set)
+    # The size of its log at its last start.
+    log_bytes: int = 0
+
+    @property
+    def folder(self) -> str:
+        return f"{self.mount}-store"
+
+
 class Cluster:
     def __init__(self, judge: Judge, settings: Settings, ports: Ports) -> None:
         self.judge = judge
@@ -62,6 +82,8 @@ class Cluster:
         # It strikes the operator's next command.
         self.interruption: Interruption | None = None
         self.commands_killed = 0
+        self.archive: Archive | None = None
+        self.archiver = Service(judge, "archiver")
         self._ports = ports
         self._numbers = itertools.count(1)
 
@@ -91,6 +113,8 @@ class Cluster:
         words = ["--data", node.folder, "--listen", node.address, *(["--name", node.name] if node.is_named else [])]
         words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
         words += ["--zone", node.zone] if node.zone else []
+        if self.archive and self.archive.is_by_nodes and node.program.startswith("bin/"):
+            words += ["--archive", self.archive.mount, *self.settings.archive_options("--archive-")]
         seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds
         return words + [word for seed in seeds for word in ("--seed", seed.address)]
 

@@ -7,7 +7,7 @@ from pathlib import Path
 _PACKAGE = Path(__file__).parent
 _REFERENCE = _PACKAGE.parents[2] / "docs" / "reference"
 # These are called with the name of a command.
-_RUNNERS = {"run", "look", "attempt", "operate", "operate_on_files", "line", "_make"}
+_RUNNERS = {"run", "look", "attempt", "operate", "operate_on_files", "line", "make"}
 
 
 def _offered() -> set[str]:

@@ -10,7 +10,7 @@ import time
 import traceback
 from pathlib import Path
 
-from . import claims
+from . import archive, claims
 from .audit import audit, audit_followers, last_audit
 from .chores import CHORES, do_chore, set_key_window
 from .life import Crowd, Life
@@ -43,6 +43,8 @@ def found(life: Life) -> None:
     }
     life.judge.note(shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())]))
     os.environ.update(variables)
+    if settings.archiver:
+        archive.prepare(life, is_by_nodes=settings.archiver == "nodes")
     for _ in range(settings.nodes):
         cluster.nodes = [*cluster.nodes, cluster.new_node()]
     for node in cluster.nodes:
@@ -51,6 +53,7 @@ def found(life: Life) -> None:
         else:
             cluster.start(node, seeds=[] if node is cluster.nodes[0] else cluster.nodes[:1])
     in_background(lambda: claims.watch_processes(life))
+    in_background(lambda: archive.keep_supervising(life))
     if "web" in settings.workers:
         shell(
             life.judge,
@@ -58,6 +61,7 @@ def found(life: Life) -> None:
         )
     for node in cluster.nodes:
         cluster.await_ready(node)
+    archive.begin(life)
     for worker in life.workers:
         worker.begin()
     if settings.key_window and cluster.is_upgraded:

@@ -35,6 +35,9 @@ class Settings:
     # That of the counters.
     key_window: str | None = None
     keys_max: int | None = None
+    # "nodes" or "process", if the cluster is archived from the beginning.
+    archiver: str | None = None
+    is_archive_pruned: bool = False
 
     @classmethod
     def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
@@ -62,6 +65,12 @@ class Settings:
             key_bytes=dice.choice([12, 36, 255]),
             workers=dice.sample(workers, 2),
         )
+
+    def archive_options(self, prefix: str) -> list[str]:
+        """For a node or for `archive run`. No life is as long as the reach, so nothing may be pruned."""
+        words = ["--archive-erase-within", "8s"]
+        words += ["--archive-reach", "1d", "--archive-prune"] if self.is_archive_pruned else []
+        return [word.replace("--archive-", prefix) for word in words]
 
     def options(self) -> list[str]:
         """The options that all nodes have in common."""
@@ -135,6 +144,9 @@ class Plan:
         dice = random.Random(f"keys {seed}")
         keys_max = dice.choice([None, None if settings.begins_with_earlier_release else 1_000_000])
         settings = dataclasses.replace(settings, key_window=dice.choice([None, *KEY_WINDOWS]), keys_max=keys_max)
+        dice = random.Random(f"archive {seed}")
+        archiver = dice.choice([None, None, "nodes", "nodes", "process"])
+        settings = dataclasses.replace(settings, archiver=archiver, is_archive_pruned=dice.random() < 0.5)
         dice = random.Random(f"chores {seed}")
         chores = [draw(repertoire.chores, 1)[0] if dice.random() < 0.5 else None for _ in steps]
         steps = [dataclasses.replace(step, chore=chore) for step, chore in zip(steps, chores, strict=True)]

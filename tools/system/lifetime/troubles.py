@@ -7,12 +7,12 @@ import sqlite3
 import time
 from collections.abc import Callable, Iterator
 
-from . import claims
+from . import archive, claims
 from .cluster import UNAVAILABLE, Node
 from .life import Life
 from .operations.copies import take_backup
 from .operations.members import pin
-from .processes import Interruption
+from .processes import Interruption, Service
 from .receiver import FAILED_AFTERWARDS, NOBODY_THERE, TAKEN
 from .workers import JAM
 
@@ -128,6 +128,31 @@ def a_second_operator(life: Life, dice: random.Random) -> None:
     life.judge.expect("verified", verified.code in (0, UNAVAILABLE), str(verified))
 
 
+def a_store_that_is_away(life: Life, dice: random.Random) -> None:
+    time.sleep(dice.uniform(0, 1))
+    if (store := life.cluster.archive) and store.began:
+        with archive.away(life, store):
+            time.sleep(dice.choice([1, 3, 6]))
+
+
+def a_killed_archiver(life: Life, dice: random.Random) -> None:
+    """Or a paused one, which wakes up when another has taken over. Nodes that archive meet the other troubles."""
+    time.sleep(dice.uniform(0, 2))
+    archiver = life.cluster.archiver
+    with archiver.lock:
+        if not (archiver.must_run and (store := life.cluster.archive)):
+            return
+        if dice.random() < 0.7:
+            archiver.end()
+            archive.start_archiver(life, store)
+            return
+        second = Service(life.judge, "second_archiver")
+        second.launch(archive.archiver_line(life, store))
+        archiver.pause(6)
+        time.sleep(dice.uniform(0, 1))
+        second.end()
+
+
 TROUBLES: dict[Callable[[Life, random.Random], None], int] = {
     a_crash: 5,
     a_power_cut: 1,
@@ -139,4 +164,6 @@ TROUBLES: dict[Callable[[Life, random.Random], None], int] = {
     failing_receivers: 1,
     a_backup: 3,
     a_second_operator: 3,
+    a_store_that_is_away: 2,
+    a_killed_archiver: 2,
 }

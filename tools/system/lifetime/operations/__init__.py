@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from ..life import Life
-from . import copies, entities, files, members, programs
+from . import archives, copies, entities, files, members, programs
 
 Operation = Callable[[Life], None]
 
@@ -21,6 +21,10 @@ OPERATIONS: dict[Operation, int] = {
     copies.restore: 7,
     copies.restore_a_journal: 1,
     copies.export_and_import: 2,
+    archives.restore_from_the_archive: 5,
+    archives.erase_from_the_archive: 2,
+    archives.lose_the_store: 1,
+    archives.stop_archiving: 1,
     files.remove_side_files: 5,
     files.put_back_a_copy: 2,
     files.start_a_copy: 2,

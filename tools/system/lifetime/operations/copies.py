@@ -9,11 +9,11 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from .. import books
+from .. import archive, books
 from ..audit import audit, audit_followers, await_copies
 from ..cluster import Node, exists, query
 from ..life import Backup, Life, Moment
-from ..model import Cut, Entity
+from ..model import Command, Cut, Entity, Receipt
 from ..processes import Result, shell
 from .members import begin_again, grow_to
 
@@ -22,18 +22,26 @@ def _terms(life: Life) -> list[object]:
     return [(shard.get("term"), shard["voters"]) for shard in life.cluster.status()["shards"]]
 
 
+def _recorded(life: Life) -> list[tuple[Command, Receipt]]:
+    return [each for kind in ("account", "order", "counter") for each in life.model.recorded(kind)]
+
+
+def misfit(life: Life, cut: Cut) -> Command | None:
+    """A command that the cut lacks although it was answered before, or has although it was sent afterwards."""
+    for command, receipt in _recorded(life):
+        if command.sent > cut.ended if cut.has(receipt) else command.answered < cut.began:
+            return command
+    return None
+
+
 def _check_copy(life: Life, database: str, cut: Cut, trimmed: Mapping[str, int]) -> None:
     """Runs when the customers have their answers, so that the model knows which commands the copy must have."""
     columns = ("shard", "index", "id", "revision", "type", "data")
     rows = query(database, 'SELECT shard, "index", entity, revision, type, data FROM events')
     events = [dict(zip(columns, (*row[:-1], json.loads(row[-1])), strict=True)) for row in rows]
-    recorded = [each for kind in ("account", "order", "counter") for each in life.model.recorded(kind)]
-    for command, receipt in recorded:
-        if (command.answered < cut.began and not cut.has(receipt)) or (command.sent > cut.ended and cut.has(receipt)):
-            life.judge.expect(
-                "backup-complete", False, f"{database} ends at {cut.entries}, which does not fit {command}"
-            )
-    problem = books.missing([each for each in recorded if cut.has(each[1])], events, trimmed)
+    command = misfit(life, cut)
+    life.judge.expect("backup-complete", not command, f"{database} ends at {cut.entries}, which does not fit {command}")
+    problem = books.missing([each for each in _recorded(life) if cut.has(each[1])], events, trimmed)
     life.judge.expect("backup-complete", not problem, f"{database} is called verified, and {problem}")
 
 
@@ -82,7 +90,7 @@ def back_up(life: Life) -> None:
         life.judge.expect("verified", verified.code == 0, str(verified))
 
 
-def _rest(life: Life) -> Moment:
+def rest(life: Life) -> Moment:
     """Before the cluster is given up, it must have kept its promises."""
     interruption = life.cluster.interruption
     moment = audit(life)
@@ -92,7 +100,7 @@ def _rest(life: Life) -> Moment:
     return moment
 
 
-def _erased_between(life: Life, cut: Cut, later: Cut | None) -> list[Entity]:
+def erased_between(life: Life, cut: Cut, later: Cut | None) -> list[Entity]:
     return [
         entity
         for entity, erasures in life.model.erasures.items()
@@ -100,23 +108,24 @@ def _erased_between(life: Life, cut: Cut, later: Cut | None) -> list[Entity]:
     ]
 
 
-def _make(life: Life, node: Node, command: str, words: list[str]) -> Result:
+def make(life: Life, node: Node, command: str, words: list[str]) -> Result:
     """Creates the node's folder. An attempt that is killed has left a whole one, or none."""
     result = life.cluster.operate_on_files(command, *words, "--data", node.folder, is_done=exists(node.journal))
     if result.code:
         # What it would have said is lost, and the operator needs to know.
         shell(life.judge, f"rm -r {node.folder}")
-        return _make(life, node, command, words)
+        return make(life, node, command, words)
     return result
 
 
-def _go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_paused: bool, said: Result) -> None:
+def go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_paused: bool, said: Result) -> None:
     """Stops the cluster, and starts the one that was made in the folder of `node`."""
     cluster, count = life.cluster, len(life.cluster.nodes)
     for worker in life.workers:
         worker.stop()
     for old in cluster.nodes:
         old.end()
+    archive.stop_archiver(life, signal.SIGKILL)
     shell(life.judge, f"rm -r {' '.join(old.folder for old in cluster.nodes)}")
     text = said.output + said.errors
     # A restore names the entities that it leaves to the operator.
@@ -125,8 +134,12 @@ def _go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_p
     life.receiver.forget_ids()
     life.backups, life.moments, life.pins, life.forbidden_receipts = [], [], {}, set()
     cluster.nodes = [node]
+    if cluster.archive:
+        # It is another cluster, so it needs another store.
+        archive.note_trimmed(life, archive.prepare(life, is_by_nodes=cluster.archive.is_by_nodes))
     cluster.start(node)
     cluster.await_ready(node)
+    archive.begin(life)
     life.is_paused = life.are_receipts_held = was_paused
     if "--name" in text:
         node.is_named = False
@@ -142,7 +155,7 @@ def restore(life: Life) -> None:
     """From any backup of this cluster, to any of its moments, with or without the later erasures."""
     if not life.backups or life.dice.random() < 0.3:
         back_up(life)
-    _rest(life)
+    rest(life)
     backup, node = life.dice.choice(life.backups), life.cluster.new_node()
     words = ["--from", backup.path]
     cut, was_paused, erased = backup.cut, backup.is_paused, list[Entity]()
@@ -151,15 +164,15 @@ def restore(life: Life) -> None:
         words += ["--until", moment.time]
         # Erasures that met the backup may have wiped entries from before the moment.
         cut = dataclasses.replace(moment.cut, ended=backup.cut.ended)
-        erased = _erased_between(life, cut, backup.cut)
+        erased = erased_between(life, cut, backup.cut)
     if life.dice.random() < 0.6:
         life.cluster.operate("cluster erasures", "--to", "erasures.json")
         words += ["--erasures", "erasures.json"]
-        erased = _erased_between(life, cut, None)
-    said = _make(life, node, "journal restore", words)
+        erased = erased_between(life, cut, None)
+    said = make(life, node, "journal restore", words)
     is_silent = backup.has_pins and "No longer pinned" not in said.output + said.errors
     life.judge.expect("operator-choices", not is_silent, f"the nodes that shards were pinned to are gone, and {said}")
-    _go_on_with(life, node, cut, erased, was_paused=was_paused, said=said)
+    go_on_with(life, node, cut, erased, was_paused=was_paused, said=said)
 
 
 def _reaches(life: Life, backup: Backup, moment: Moment) -> bool:
@@ -184,13 +197,13 @@ def _whole_node(life: Life) -> Node | None:
 
 def restore_a_journal(life: Life) -> None:
     """From the copy of one node."""
-    moment = _rest(life)
+    moment = rest(life)
     if source := _whole_node(life):
         path, node = f"journal{life.customers.number()}.db", life.cluster.new_node()
         life.cluster.operate_on_files("journal backup", "--data", source.folder, "--to", path, is_done=exists(path))
         _check_copy(life, path, moment.cut, life.cluster.trimmable(life.cluster.log_ends()))
-        said = _make(life, node, "journal restore", ["--from", path])
-        _go_on_with(life, node, moment.cut, [], was_paused=life.is_paused, said=said)
+        said = make(life, node, "journal restore", ["--from", path])
+        go_on_with(life, node, moment.cut, [], was_paused=life.is_paused, said=said)
 
 
 def export_and_import(life: Life) -> None:
@@ -198,7 +211,7 @@ def export_and_import(life: Life) -> None:
     is_of_backup = life.dice.random() < 0.5
     if is_of_backup:
         back_up(life)
-    cut, was_paused = _rest(life).cut, life.is_paused
+    cut, was_paused = rest(life).cut, life.is_paused
     if not is_of_backup and (source := _whole_node(life)):
         words = ["--data", source.folder]
     else:
@@ -207,5 +220,5 @@ def export_and_import(life: Life) -> None:
         words, cut = ["--from", life.backups[-1].path], life.backups[-1].cut
     path, node = f"export{life.customers.number()}.jsonl", life.cluster.new_node()
     life.cluster.operate_on_files("journal export", *words, "--to", path, is_done=exists(path))
-    said = _make(life, node, "journal import", ["--from", path])
-    _go_on_with(life, node, cut, [], was_paused=was_paused, said=said)
+    said = make(life, node, "journal import", ["--from", path])
+    go_on_with(life, node, cut, [], was_paused=was_paused, said=said)

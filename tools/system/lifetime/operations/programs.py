@@ -2,12 +2,12 @@
 
 import time
 
-from .. import claims
+from .. import archive, claims
 from ..cluster import Node
 from ..life import Life
 
 
-def _restart(life: Life, node: Node, program: str) -> None:
+def restart(life: Life, node: Node, program: str) -> None:
     with node.lock:
         life.cluster.stop(node)
         node.program = program
@@ -26,7 +26,7 @@ def roll_out(life: Life) -> None:
     if is_new:
         life.cluster.look("check", program=program)
     for node in nodes:
-        _restart(life, node, program)
+        restart(life, node, program)
         # From then on, only the nodes with that version answer.
         if is_new and node is nodes[0] and len(nodes) <= 3 and life.dice.random() < 0.3:
             life.cluster.operate("kinds activate", "account", 2)
@@ -39,14 +39,17 @@ def upgrade_holdfast(life: Life) -> None:
     earlier, newer = (life.cluster.program(is_upgraded=each) for each in (False, True))
     nodes = _in_any_order(life)
     for node in nodes:
-        _restart(life, node, newer)
+        restart(life, node, newer)
         claims.settle(life)
     if life.dice.random() < 0.5:
-        _restart(life, nodes[0], earlier)
+        restart(life, nodes[0], earlier)
         time.sleep(1)
-        _restart(life, nodes[0], newer)
+        restart(life, nodes[0], newer)
     life.crowd.end()
     claims.settle(life)
     life.cluster.note_omissions()
+    if life.cluster.archive:
+        archive.note_trimmed(life, life.cluster.archive)
     life.cluster.operate("cluster finalize")
     life.cluster.is_upgraded = True
+    archive.begin(life)
