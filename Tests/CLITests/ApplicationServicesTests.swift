@@ -69,7 +69,7 @@ import Testing
         try await group.run()
     }
 
-    @Test func `services begin when the node serves, and end while it still does`() async throws {
+    @Test func `services start once the node serves, and end before it stops`() async throws {
         let balances = Mutexed()
         try await run { node, group in
             Task {
@@ -107,7 +107,7 @@ import Testing
         await #expect(throws: Failing.Trouble.self) { try await run { _, _ in [Failing()] } }
     }
 
-    @Test func `metrics are bootstrapped once in a process, no matter who does it`() {
+    @Test func `metrics are bootstrapped only once in a process`() {
         _ = NodeRun.bootstrapTelemetry()
         #expect(NodeRun.bootstrapTelemetry() == nil)
     }

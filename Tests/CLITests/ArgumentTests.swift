@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func `a number outside its option's range is usage`() throws {
+    @Test func `a number outside its option's range is a usage error`() throws {
         #expect(try parse(BenchCommand.self, "bench", "--callers", "1e5").callers == 100_000)
         #expect(try parse(BenchCommand.self, "bench").callers == 256)
         #expect(try parse(SimulateCommand.self, "simulate").seeds == nil)
@@ -93,7 +93,7 @@ import Testing
         ("0s", 1_772_366_400_500), ("90s", 1_772_366_310_500), ("10m", 1_772_365_800_500), ("2h", 1_772_359_200_500),
         ("3d", 1_772_107_200_500),
     ])
-    func `a moment is a time, or how long ago it was`(text: String, milliseconds: Int64) throws {
+    func `a past moment is given as a timestamp or as a duration`(text: String, milliseconds: Int64) throws {
         #expect(try PastMoment(text, now: now).time.milliseconds == milliseconds)
     }
 
@@ -104,7 +104,7 @@ import Testing
         "2026-03-01T12:00:00", "2026-03-01T12:00:00ZZ",
         "2026-03-01T12:00:00.Z", "2026-3-1T12:00:00Z", "+10m", " 10m", "2026-03-01T12:00:00+0100", "１０m",
     ])
-    func `what is neither is refused`(text: String) {
+    func `text that is neither a timestamp nor a duration is refused`(text: String) {
         #expect(throws: (any Error).self) { try PastMoment(text, now: now) }
     }
 }
@@ -116,7 +116,7 @@ struct UnknownCommandTests {
         #expect(unknown.message.contains("`swift run holdfast \(word)`"))
     }
 
-    @Test func `another word gets the nearest command, and the list`() {
+    @Test func `an unknown command gets a suggestion and the list of commands`() {
         let unknown = UnknownCommand(word: "nodde", group: "bank", commands: ["node", "entity"])
         #expect(unknown.message.contains("did you mean node?") && unknown.message.contains("node, entity"))
     }

@@ -35,7 +35,7 @@ import Testing
         #expect(used.subtracting(generated + local).subtracting(TypedClient.reservedTypes) == [])
     }
 
-    @Test func `kinds named array and property hide nothing`() throws {
+    @Test func `kinds named array and property do not shadow built-in names`() throws {
         #expect(client.source(in: .typescript).contains("export class Array_ extends"))
         let python = client.source(in: .python)
         let member = try #require(python.firstRange(of: "def property(self)"))

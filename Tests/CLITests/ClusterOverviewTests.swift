@@ -20,7 +20,7 @@ import Testing
         return ClusterOverview(try JSON.decode(ClusterStatus.self, from: Array(json.utf8)))
     }
 
-    @Test func `a member's details stand beside its other fields`() throws {
+    @Test func `a member's details are encoded beside its other fields`() throws {
         #expect(
             try report("[]").members.map { String(decoding: try JSON.encode($0), as: UTF8.self) } == [
                 #"{"node":1,"name":"node-1","address":"127.0.0.1:7400","status":"up","reachable":true,"owns":1,"replicas":1}"#,
@@ -64,7 +64,7 @@ import Testing
         #expect(summary.contains { $0.hasPrefix("copies       only 1") })
     }
 
-    @Test func `the problems of an older coordinator are drawn from its answer`() throws {
+    @Test func `problems are derived from the status that an older coordinator sends`() throws {
         let report = try report("[]")
         #expect(report.summary.contains("members      2, 1 up"))
         #expect(

@@ -16,11 +16,11 @@ import Testing
         (Failure.Code("last-node"), 65), (Failure.Code("shard-count-fixed"), 64), (Failure.Code("no-node-up"), 69),
         (Failure.Code("a-code-of-tomorrow"), 69),
     ])
-    func `what did not happen ends by whose fault it is`(_ code: Failure.Code, _ exit: Int) {
+    func `each error code maps to its exit code`(_ code: Failure.Code, _ exit: Int) {
         #expect(CommandFailure(Failure(code, "x")).kind.rawValue == Int32(exit))
     }
 
-    @Test func `an unknown outcome is 75 whatever its cause`() {
+    @Test func `an unknown outcome exits with 75, whatever its cause`() {
         for code in [Failure.Code.timedOut, .unavailable, .malformed] {
             let failure = CommandFailure(CommandError<Never>.outcomeUnknown(Failure(code, "x")), requestID: "r")
             #expect(failure.kind == .outcomeUnknown)
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func `a refusal is 65`() {
+    @Test func `a refusal exits with 65`() {
         let error = CommandError<Counter.Overflow>.refused(Counter.Overflow(balance: .max, by: 1))
         #expect(CommandFailure(error, requestID: "r").kind == .refused)
     }
@@ -37,7 +37,7 @@ import Testing
         (NodeError.Code.journal, 74), (.configuration, 64), (.listen, 69), (.join, 69), (.refused, 74), (.fault, 74),
         (.newerVersion, 70), (.removed, 76), (.obstructed, 69),
     ])
-    func `a node ends by the contract`(_ code: NodeError.Code, _ exit: Int) {
+    func `each node error maps to its documented exit code`(_ code: NodeError.Code, _ exit: Int) {
         #expect(CommandFailure(NodeError(code, "x")).kind.rawValue == Int32(exit))
     }
 
@@ -45,7 +45,7 @@ import Testing
         (JournalError.Code.notFound, 66), (.newerVersion, 70), (.inUse, 69), (.blocked, 69), (.corrupt, 74),
         (.notADatabase, 74),
     ])
-    func `a file is missing, of another version, busy, or damaged`(_ code: JournalError.Code, _ exit: Int) {
+    func `each journal error maps to its documented exit code`(_ code: JournalError.Code, _ exit: Int) {
         #expect(CommandFailure(JournalError(code, "x")).kind.rawValue == Int32(exit))
     }
 

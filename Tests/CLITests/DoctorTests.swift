@@ -21,7 +21,7 @@ import Testing
 
     // MARK: Machine
 
-    @Test func `releases of SQLite with the WAL-reset bug are known, and those with its repair`() {
+    @Test func `the doctor knows which SQLite releases have the WAL-reset bug`() {
         for version in ["3.7.0", "3.40.1", "3.44.5", "3.46.1", "3.50.6", "3.51.2"] {
             #expect(MachineChecks.hasWALResetBug(version), "\(version)")
         }
@@ -34,7 +34,7 @@ import Testing
         #expect(text(findings).contains("WAL-reset"))
     }
 
-    @Test func `a process that may open few files has no room for connections`() {
+    @Test func `a low limit of open files is a problem`() {
         func finding(_ count: UInt64) -> Finding { MachineChecks(sqlite: "3.53.0", openFiles: count).findings[1] }
         #expect(!finding(128).well)
         #expect(finding(1_024).well && finding(1_024).advice != nil)
@@ -68,12 +68,12 @@ import Testing
         return reading.findings
     }
 
-    @Test func `a sound folder has no problem and nothing to know`() {
+    @Test func `a healthy folder has no problems and no notes`() {
         #expect(folder().count == 5)
         #expect(folder().allSatisfy { $0.well && $0.advice == nil }, "\(folder())")
     }
 
-    @Test func `a folder is refused for what would lose data, and for nothing else`() {
+    @Test func `a folder is a problem only under conditions that would lose data`() {
         for name in ["tmpfs", "overlay", "nfs4", "cifs"] {
             #expect(problems(folder { $0.fileSystem = name }) == [.fileSystem], "\(name)")
         }
@@ -96,7 +96,7 @@ import Testing
         }
     }
 
-    @Test func `flushes are too fast to be true, or too slow to live with`() {
+    @Test func `implausibly fast and very slow flushes are reported`() {
         #expect(problems(folder { $0.flush = 0.004 }) == [.flushes])
         #expect(problems(folder { $0.flush = 60 }) == [.flushes])
         let fast = folder { $0.flush = 0.05 }
@@ -115,7 +115,7 @@ import Testing
 
     // MARK: Configuration
 
-    @Test func `an operator's variables are no node's configuration`() async {
+    @Test func `a client's environment variables are not checked as a node's configuration`() async {
         let shell = await ConfigurationChecks.read(
             file: nil, data: "d", environment: ["HOLDFAST_TLS_CA": "no such file", "HOLDFAST_CONNECT": "a:1"])
         #expect(shell.findings.isEmpty && shell.data == "d")
@@ -125,7 +125,7 @@ import Testing
         #expect(node.data == "d")
     }
 
-    @Test func `a configuration that no node starts with is a problem, whatever is wrong with it`() async {
+    @Test func `every configuration that would stop a node from starting is a problem`() async {
         for variables in [
             ["HOLDFAST_LISTEN": "0.0.0.0:7400"], ["HOLDFAST_LISTEN": "nonsense"], ["HOLDFAST_SHARDS": "0"],
             ["HOLDFAST_SEEDS": "0.0.0.0:7400"],
@@ -175,7 +175,7 @@ import Testing
         ClusterChecks(status: .success(try status(change))).findings
     }
 
-    @Test func `a sound cluster has no problem and nothing to know`() throws {
+    @Test func `a healthy cluster has no problems and no notes`() throws {
         let findings = try cluster()
         #expect(findings.map(\.check) == [.members, .shards, .clocks, .disks, .versions, .kinds])
         #expect(findings.allSatisfy { $0.well && $0.advice == nil }, "\(text(findings))")
@@ -194,7 +194,7 @@ import Testing
         #expect(try text(cluster { $0.shards[1].owner = nil }).contains("counter/0 has no owner"))
     }
 
-    @Test func `a wrong clock is named; of two nodes, only the difference is`() throws {
+    @Test func `the node with a wrong clock is named; with two nodes, only the difference is reported`() throws {
         let third = try cluster { $0.members[2].clockAhead = 95_000 }
         #expect(
             problems(third) == [.clocks]
@@ -238,7 +238,7 @@ import Testing
         #expect(problems(upgraded).isEmpty && text(upgraded).contains("cluster finalize"))
     }
 
-    @Test func `what cannot be delivered is a problem, and what an operator has paused is none`() throws {
+    @Test func `undeliverable work is a problem, and paused work is not`() throws {
         let reading = ClusterChecks(status: .success(try status()), pausedEffects: ["receipts"])
         #expect(problems(reading.findings).isEmpty && text(reading.findings).contains("effects of receipts are paused"))
         let parked = [Problem(.workParked, nodes: [NodeID(1)], "parked")]
@@ -247,7 +247,7 @@ import Testing
         #expect(problems(cutOff.findings) == [.cluster, .outbox])
     }
 
-    @Test func `a coordinator of an older program leaves out what it does not know`() throws {
+    @Test func `checks are left out if an older coordinator lacks their data`() throws {
         let findings = try cluster {
             $0.format = nil
             $0.problems = nil

@@ -13,7 +13,7 @@ import Testing
 
 @Suite struct OutputPositionTests {
     /// Otherwise a stopped consumer prints one more batch, and the next reader prints it again.
-    @Test func `what is closed writes nothing more, and says how far it came`() async {
+    @Test func `closed output writes nothing more, and returns its last position`() async {
         let shown = OutputPosition(nil)
         var written: [String] = []
         #expect(await shown.advance(to: "1") { written.append("1") })

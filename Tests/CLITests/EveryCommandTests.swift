@@ -16,7 +16,7 @@ import Testing
         walk(try .root(), [])
     }
 
-    @Test func `every command takes --json, but for the manual, which is a page`() throws {
+    @Test func `every command except the manual accepts --json`() throws {
         try forEachCommand { path, command in
             let names = (command.arguments ?? []).flatMap { $0.names ?? [] }.map(\.name)
             #expect(names.contains("json") == (path.last != "manual"), "\(path)")
@@ -38,7 +38,7 @@ import Testing
         #expect(bank.naming("holdfast journal verify, holdfast init") == "bank journal verify, holdfast init")
     }
 
-    @Test func `every command and every argument says what it is`() throws {
+    @Test func `every command and every argument has a description`() throws {
         try forEachCommand { path, command in
             #expect(command.abstract?.hasSuffix(".") ?? false, "\(path)")
             for argument in command.arguments ?? [] where argument.shouldDisplay {

@@ -28,7 +28,7 @@ import Testing
 
     // MARK: Changes
 
-    @Test func `tokens that are made and revoked at the same time are all in the file, or all out of it`() throws {
+    @Test func `concurrent changes to the token file are all kept`() throws {
         try inFolder { folder in
             let file = TokenFile(path: folder + "/tokens.json")
             for number in 0..<10 { try file.change(allowsMissing: true) { $0.add("old\(number)") } }
@@ -203,14 +203,14 @@ import Testing
         ("a\r\nb\tc", "a\\u000d\\u000ab\\u0009c"),
         ("\u{7F}\u{0}", "\\u007f\\u0000"), ("a\u{202E}b\u{2066}", "a\\u202eb\\u2066"), ("a\u{2028}b", "a\\u2028b"),
     ])
-    func `control characters are shown, not obeyed`(text: String, shown: String) {
+    func `control characters are printed as escapes`(text: String, shown: String) {
         #expect(Printable.text(text) == shown)
         var table = TextTable(("NAME", .left), ("N", .right))
         table.add(text, "1")
         #expect(table.lines.count == 2 && table.lines[1].hasPrefix(shown))
     }
 
-    @Test func `lines of this program's own stay lines`() {
+    @Test func `line breaks and tabs are kept in the program's own text`() {
         #expect(Printable.text("a\n\tb\u{1B}", keepsLines: true) == "a\n\tb\\u001b")
     }
 
@@ -218,7 +218,7 @@ import Testing
         ("1000", 1_000), ("1e3", 1_000), ("10.0", 10), ("-5", -5), ("+5", 5), ("007", 7), ("-1.5e1", -15),
         ("\(Int.max)", Int.max), ("\(Int.min)", Int.min),
     ])
-    func `a whole number has one parser`(text: String, value: Int) {
+    func `whole numbers may have a sign, leading zeros or an exponent`(text: String, value: Int) {
         #expect(WholeNumber.parse(text, as: Int.self) == value)
     }
 
@@ -226,7 +226,7 @@ import Testing
         "", "-", "1.5", "1e-1", "1e19", "9223372036854775808", "0x10", " 5", "5 ", "5\n", "1_000", "１", "ten", "--5",
         "+-5", "1e", "[1]", "NaN",
     ])
-    func `what is no whole number is refused`(text: String) {
+    func `text that is not a whole number is refused`(text: String) {
         #expect(WholeNumber.parse(text, as: Int.self) == nil)
     }
 }

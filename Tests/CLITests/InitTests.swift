@@ -8,7 +8,7 @@ import Testing
 
 /// `holdfast init`. tools/system/starter builds and runs what it writes.
 @Suite struct InitTests {
-    @Test(arguments: ["shop", "My-Shop_2", "a"]) func `a name will do for a program, a package and a folder`(
+    @Test(arguments: ["shop", "My-Shop_2", "a"]) func `names that suit a program, a package and a folder are accepted`(
         _ name: String
     ) throws {
         let starter = try Starter(name: name, holdfast: .checkout("/src/holdfast"))
@@ -28,7 +28,7 @@ import Testing
         "", "2shop", "my shop", "../shop", "shop/", ".", "-x", "café", "Holdfast", "holdfast-examples", "src",
         String(repeating: "a", count: 65),
     ])
-    func `a name that one of them cannot have is refused`(_ name: String) {
+    func `a name that a program, a package or a folder cannot have is refused`(_ name: String) {
         #expect(throws: Starter.BadName.self) { try Starter(name: name, holdfast: .checkout("/home/src")) }
     }
 
@@ -42,7 +42,7 @@ import Testing
         #expect(lastStage(written) == lastStage(try String(contentsOfFile: own, encoding: .utf8)))
     }
 
-    @Test func `a repository is named as SwiftPM does`() throws {
+    @Test func `a repository gets the package identity that SwiftPM gives it`() throws {
         for url in ["https://example.org/x/Holdfast.git", "git@example.org:x/holdfast", "ssh://example.org/holdfast/"] {
             #expect(Starter.Source.repository(url: url).identity == "holdfast", "\(url)")
             let files = try Starter(name: "shop", holdfast: .repository(url: url)).files
@@ -51,7 +51,7 @@ import Testing
         }
     }
 
-    @Test func `a package is written whole, and into no folder that has something`() throws {
+    @Test func `a package is written completely, and never into a folder that is not empty`() throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("init-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let starter = try Starter(name: "shop", holdfast: .checkout("/src/holdfast"))
@@ -67,7 +67,7 @@ import Testing
         }
     }
 
-    @Test func `what is no checkout of Holdfast is refused`() throws {
+    @Test func `a folder that is not a checkout of Holdfast is refused`() throws {
         let command = try #require(
             try HoldfastCommand.parseAsRoot(["init", "shop", "--holdfast", "/"]) as? InitCommand)
         #expect { try command.run() } throws: { ($0 as? CommandFailure)?.message.contains("no checkout") == true }

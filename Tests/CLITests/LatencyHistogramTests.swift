@@ -17,7 +17,7 @@ import Testing
         }
     }
 
-    @Test func `percentiles are those of the sorted times`() {
+    @Test func `percentiles match those of the sorted samples`() {
         var histogram = LatencyHistogram()
         for value in 1...10_000 { histogram.record(UInt64(value) * 1_000) }
         for (share, exact) in [(0.5, 5_000_000.0), (0.99, 9_900_000), (0.999, 9_990_000)] {
@@ -28,18 +28,18 @@ import Testing
         #expect(histogram.percentile(0) > 0)
     }
 
-    @Test func `one time is every percentile`() {
+    @Test func `a single sample is every percentile`() {
         var histogram = LatencyHistogram()
         histogram.record(123_456_789)
         for share in [0, 0.5, 0.999, 1] { #expect(histogram.percentile(share) == 123_456_789) }
     }
 
-    @Test func `without times everything is zero`() {
+    @Test func `an empty histogram reports zero for everything`() {
         #expect(LatencyHistogram().percentile(0.99) == 0)
         #expect(LatencyHistogram().max == 0)
     }
 
-    @Test func `adding is as if all had been recorded in one`() {
+    @Test func `merged histograms equal one that recorded all samples`() {
         var (odd, even, all) = (LatencyHistogram(), LatencyHistogram(), LatencyHistogram())
         for value in 0..<1_000 {
             let time = UInt64(value * value)

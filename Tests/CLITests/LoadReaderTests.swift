@@ -98,7 +98,7 @@ extension CheckedFile {
             ])
     }
 
-    @Test func `other lines, keys, commands and labels are other loads`() throws {
+    @Test func `a load's id depends on its lines, keys, command and label`() throws {
         let texts = ["id,by\na,1", "id,by\na,10", "id,by\nb,1", "id,by\na,1\na,1", "id,by,key\na,1,k"]
         var ids = try texts.map { try CheckedFile(bytes: Array($0.utf8)).id }
         ids.append(try CheckedFile(bytes: Array(texts[0].utf8), "counter add").id)
@@ -125,23 +125,23 @@ extension CheckedFile {
         (#"[{"id":"a","by":1}]"#, "one JSON array"), ("PK\u{3}\u{4}", "save it as CSV"),
         ("id,by\n" + String(repeating: "a,x\n", count: 12), "and 2 more"),
     ])
-    func `what could be misread is refused with its place`(text: String, expected: String) {
+    func `ambiguous input is refused, and its position is named`(text: String, expected: String) {
         let found = message { try read(text) }
         #expect(found.contains(expected) && found.contains("nothing was sent"), "\(found)")
     }
 
-    @Test func `another encoding is refused only where it matters`() throws {
+    @Test func `text that is not UTF-8 is refused only in columns that are used`() throws {
         let latin = message { try CheckedFile(bytes: Array("id,by\nZo".utf8) + [0xEB] + ",1".utf8) }
         #expect(latin.contains("line 2, column 1 (id)") && latin.contains("save the file as UTF-8"))
         #expect(try CheckedFile(bytes: Array("id,by,name\na,1,Zo".utf8) + [0xEB]).unusedColumns == ["name"])
     }
 
-    @Test func `a line without an end is not read to the end of the file`() {
+    @Test func `an overlong line is refused without reading the rest of the file`() {
         var lines = TextLines { [UInt8](repeating: 0x61, count: 1 << 18) }
         #expect(throws: FileFlaw.self) { try lines.next() }
     }
 
-    @Test func `cells are read as the command's members ask`() throws {
+    @Test func `cells are converted to the types of the command's members`() throws {
         let text = "id,text,price,Is done,tags\na,007,1.250,YES,\"[\"\"x\"\"]\"\nb,\"two\r\nlines\",,,\nc,,,,"
         #expect(
             try read(text, "notebook write") == [
@@ -161,7 +161,7 @@ extension CheckedFile {
         #expect(message { try read("", "counter inc") }.contains("it has: increment"))
     }
 
-    @Test func `a program without the kind guesses the types, and knows the load all the same`() throws {
+    @Test func `a program without the kind guesses the types, and computes the same load id`() throws {
         let text = "id,text,price\na,12,1.5\nb,x,"
         #expect(try read(text, "notebook write", kinds: []) == [#"a  {"price":1.5,"text":12}"#, #"b  {"text":"x"}"#])
         let bytes = Array(text.utf8)
@@ -202,7 +202,7 @@ extension CheckedFile {
         }
     }
 
-    @Test func `random tables come back, in any form and in pieces of any size`() throws {
+    @Test func `random tables are read correctly in any format and any chunk size`() throws {
         for seed in 0..<300 as Range<UInt64> {
             var random = RandomGenerator(seed: seed)
             let rows = randomRows(&random)

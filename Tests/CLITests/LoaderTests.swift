@@ -111,7 +111,9 @@ import Testing
             separator: "\n")
     }
 
-    @Test func `a finished load is repeated when its keys are forgotten, unless it has a label`() async throws {
+    @Test func `a finished load is not applied again after its keys are forgotten, unless it has a new label`()
+        async throws
+    {
         try await run { (it) async throws in
             #expect(try await it.load(file(1...25)) == [25, 0, 0])
             try await it.forgetKeys()

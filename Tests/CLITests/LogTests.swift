@@ -8,7 +8,7 @@ import Testing
     // An eighth of a second is exact in binary, so nothing is rounded.
     private let time = Date(timeIntervalSince1970: 1_772_366_400.125)
 
-    @Test func `an event is one line with its data sorted`() {
+    @Test func `a log event is one line with sorted metadata`() {
         let line = LineLogHandler.line(
             time, .info, "the journal is open", ["path": "data/1", "groups": "11", "error": "no such file"])
         #expect(
@@ -16,7 +16,7 @@ import Testing
         )
     }
 
-    @Test func `what came from outside breaks no line`() {
+    @Test func `untrusted text cannot break a log line`() {
         let line = LineLogHandler.line(time, .warning, "a\nb", ["x": "\u{1B}[2J \"q\""])
         #expect(line == #"2026-03-01T12:00:00.125Z WARNING a\u{a}b x="\u{1b}[2J \"q\"""#)
     }
@@ -43,7 +43,7 @@ import Testing
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    @Test func `lines come in their order`() throws {
+    @Test func `log lines are written in order`() throws {
         let (reader, writer) = try pipe()
         let log = LogOutput(writer)
         for number in 0..<100 { log.line("line \(number)") }
@@ -68,7 +68,7 @@ import Testing
         #expect(read(reader) { $0.hasSuffix("after\n") }.hasSuffix("after\n"))
     }
 
-    @Test func `a closed reader ends nothing`() throws {
+    @Test func `a closed log reader does not end the process`() throws {
         signal(SIGPIPE, SIG_IGN)
         let (reader, writer) = try pipe()
         let log = LogOutput(writer)

@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test func `the command line is over the environment, and that over the file`() async throws {
+    @Test func `the command line overrides the environment, which overrides the file`() async throws {
         let resolved = try await resolve(
             #"{"data": "f", "listen": "f:1", "name": "f", "shards": 3}"#,
             environment: [
@@ -91,7 +91,7 @@ import Testing
         #expect(resolved.sources["http"] == nil)
     }
 
-    @Test func `a key that does not exist is not ignored`() async {
+    @Test func `an unknown key is an error`() async {
         await refuses("did you mean seeds?") { _ = try await resolve(#"{"data": "d", "sheds": 10}"#) }
         await refuses("`sheds`") { _ = try await resolve("sheds: 10", form: "yaml") }
         await refuses("`colour`") { _ = try await resolve("colour: 10", form: "yml") }
@@ -141,7 +141,7 @@ import Testing
         #"{"data": "d", "down-after-seconds": 0}"#, #"{"data": "d", "down-after-seconds": 9223372036854775807}"#,
         #"{"data": "d", "heartbeat-interval-milliseconds": 400}"#, #"{"data": "d", "tls-ca": "ca.pem"}"#,
     ])
-    func `values out of range are usage`(_ json: String) async throws {
+    func `values out of range are usage errors`(_ json: String) async throws {
         let settings = try await settings(json)
         #expect { try settings.check() } throws: { ($0 as? CommandFailure)?.kind == .usage }
     }
@@ -158,7 +158,7 @@ import Testing
         }
     }
 
-    @Test func `the nearest name is offered, and none that is far`() {
+    @Test func `a similar name is suggested, and a dissimilar one is not`() {
         let names = ["listen", "seeds", "shards"]
         #expect(NearestName.of("listne", among: names) == "listen")
         #expect(NearestName.of("shard", among: names) == "shards")
@@ -166,7 +166,7 @@ import Testing
         #expect(NearestName.distance("", "abc") == 3 && NearestName.distance("kitten", "sitting") == 3)
     }
 
-    @Test func `HTTP beyond loopback takes certificates and tokens, or must be asked for`() async throws {
+    @Test func `HTTP beyond loopback needs certificates and tokens, or an explicit opt-out`() async throws {
         for http in ["127.0.0.1:1", "127.8.9.1:1", "localhost:1", "[::1]:1"] {
             let settings = try await settings("{\"data\": \"d\", \"http\": \"\(http)\"}")
             #expect(throws: Never.self) { try settings.check() }

@@ -10,7 +10,7 @@ import Transcripts
 
 @Suite struct ReferenceTests {
     @Test(arguments: ReferencePage.allCases)
-    func `a page of the reference says what its list says`(page: ReferencePage) throws {
+    func `each reference page matches the list that it is generated from`(page: ReferencePage) throws {
         let text = try Program.$current.withValue(Binary.program) { try page.text() }
         let difference =
             page == .alertRules

@@ -19,11 +19,11 @@ import Testing
         return String(line.characters[..<line.cursor]) + "|" + String(line.characters[line.cursor...])
     }
 
-    @Test func `what is typed stands in the line, letters of any language too`() {
+    @Test func `typed characters appear in the line, including non-ASCII ones`() {
         #expect(type("get zoë 🐢\r") == "get zoë 🐢⏎")
     }
 
-    @Test func `the cursor moves, and letters go where it is`() {
+    @Test func `the cursor moves, and characters are inserted at it`() {
         #expect(type("ac\u{1B}[Db") == "ab|c")
         #expect(type("abc\u{01}x") == "x|abc")
         #expect(type("abc\u{1B}[H\u{1B}[3~") == "|bc")
@@ -31,13 +31,13 @@ import Testing
         #expect(type("abc\u{1B}[D\u{05}d") == "abcd|")
     }
 
-    @Test func `words and halves of a line go at once`() {
+    @Test func `Ctrl-W deletes a word, and Ctrl-K and Ctrl-U delete up to an end of the line`() {
         #expect(type("get one two \u{17}") == "get one |")
         #expect(type("get one\u{1B}[D\u{1B}[D\u{0B}") == "get o|")
         #expect(type("get one\u{15}") == "|")
     }
 
-    @Test func `the history is walked, and the line being typed is kept`() {
+    @Test func `browsing the history keeps the line that is being typed`() {
         #expect(type("n\u{1B}[A", history: ["a", "b"]) == "b|")
         #expect(type("n\u{1B}[A\u{1B}[A\u{1B}[A", history: ["a", "b"]) == "a|")
         #expect(type("n\u{1B}[A\u{1B}[B", history: ["a", "b"]) == "n|")
@@ -76,7 +76,7 @@ import Testing
 }
 
 @Suite struct TerminalTests {
-    @Test func `colour is for terminals that want it`() {
+    @Test func `colour is used only on terminals that allow it`() {
         #expect(Terminal.hasColor(isTerminal: true, environment: [:]))
         #expect(!Terminal.hasColor(isTerminal: false, environment: [:]))
         #expect(!Terminal.hasColor(isTerminal: true, environment: ["NO_COLOR": "1"]))

@@ -4,7 +4,7 @@ import Testing
 @testable import HoldfastCLI
 
 @Suite struct SignalCounterTests {
-    @Test func `one signal that comes twice is not a second one`() {
+    @Test func `a signal that is repeated at once counts as a duplicate`() {
         let now = ContinuousClock.now
         var counter = SignalCounter()
         #expect(counter.receive(at: now) == .first)
@@ -26,7 +26,7 @@ import Testing
         #expect(count.withLock { $0 } == 1)
     }
 
-    @Test func `what comes after the signal runs at once`() {
+    @Test func `a handler that is added after the signal runs at once`() {
         let stop = StopSignal()
         _ = stop.receive()
         let count = Mutex(0)

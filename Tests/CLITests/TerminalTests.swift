@@ -30,7 +30,7 @@ import Testing
         #expect(table.lines(within: 10, hasColor: false)[1].hasSuffix("1234567890"))
     }
 
-    @Test func `colour stands around a cell and not around blanks`() {
+    @Test func `colour codes enclose a cell's text, but not its padding`() {
         var table = TextTable(("NODE", .right), ("STATUS", .left))
         table.style("STATUS") { $0 == "down" ? .red : nil }
         table.add("1", "down")
@@ -38,13 +38,13 @@ import Testing
         #expect(table.lines(within: nil, hasColor: true)[1...] == ["   1  \u{1B}[31mdown\u{1B}[0m", "   2  up"])
     }
 
-    @Test func `an empty table is its titles`() {
+    @Test func `an empty table prints only its titles`() {
         #expect(TextTable(("A", .left), ("B", .right)).lines == ["A  B"])
     }
 }
 
 @Suite struct ProgressBarTests {
-    @Test func `a bar says how much is done and how long it takes`() {
+    @Test func `a progress bar shows the part that is done and the time left`() {
         let line = ProgressBar.line("copying", .bytes, 512 << 20, of: 2048 << 20, after: .seconds(2))
         #expect(line == "copying  [#####···············]  25 %  512 of 2,048 MiB  6 s left")
     }
@@ -55,7 +55,7 @@ import Testing
                 == "reading  1,234,567 entries")
     }
 
-    @Test func `what goes beyond the total is the total`() {
+    @Test func `progress beyond the total is shown as the total`() {
         let line = ProgressBar.line("reading", .count("entries"), 11, of: 10, after: .seconds(5))
         #expect(line == "reading  [####################]  100 %  10 of 10 entries")
     }

@@ -54,7 +54,7 @@ import Testing
     private static let kinds: [any Entity.Type] = [None.self, Request.self, Batch.self]
     private let client = TypedClient(program: "no \"program\"\n", kinds: kinds)
 
-    @Test func `kinds and messages keep their names, and the client's own methods give way`() {
+    @Test func `the client's own methods are renamed if they clash with a kind or message`() {
         let lines: [TypedClient.Language: [String]] = [
             .python: [
                 "class Batch(Entity[", "def batch(self) -> Kind[", "batch_ = Cluster._batch", "def erase(self, body",
@@ -120,7 +120,7 @@ import Testing
         #expect(result.code == 0, "\(result.output)")
     }
 
-    @Test func `types that mean the same have one name, and a later version keeps the types of its events`() throws {
+    @Test func `identical types share one name, and a later version keeps the types of its events`() throws {
         let source = client.source(in: .typescript)
         #expect(source.components(separatedBy: "interface NonePart ").count == 2)
         #expect(source.contains(#"Change<"done","#), "\(source)")
@@ -134,7 +134,7 @@ import Testing
         ("a_b", "AB", "aB", "a_b"), ("URL", "URL", "URL", "url"),
         ("x2-3", "X23", "x23", "x2_3"),
     ])
-    func `words are put together as each language does`(_ name: String, type: String, camel: String, snake: String) {
+    func `names follow each language's case convention`(_ name: String, type: String, camel: String, snake: String) {
         #expect((Words.type(name), Words.camel(name), Words.snake(name)) == (type, camel, snake))
     }
 }

@@ -3,7 +3,7 @@ import HoldfastProcesses
 import Testing
 
 @Suite struct ChildProcessTests {
-    @Test func `a program that somebody still has open for writing is started once it is closed`() async throws {
+    @Test func `a program that is still open for writing starts once it is closed`() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("child-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: folder) }

@@ -11,13 +11,13 @@ import Testing
         return (0..<count).map { _ in plan.next() }
     }
 
-    @Test func `a seed gives the same faults each time, another one others`() {
+    @Test func `the same seed gives the same faults, and another seed different ones`() {
         #expect(steps(3, Fault.allCases, seed: 4) == steps(3, Fault.allCases, seed: 4))
         #expect(steps(3, Fault.allCases, seed: 4) != steps(3, Fault.allCases, seed: 5))
     }
 
     @Test(arguments: [3, 4, 5, 7])
-    func `never more than a minority is down, but all now and then`(nodes: Int) {
+    func `at most a minority is down, except when all nodes are killed`(nodes: Int) {
         let steps = steps(nodes, Fault.allCases)
         for step in steps {
             #expect(Set(step.victims).count == step.victims.count)
@@ -38,23 +38,23 @@ import Testing
         #expect(Set(steps(3, faults, count: faults.count).map(\.fault)) == Set(faults))
     }
 
-    @Test func `every node is struck`() {
+    @Test func `every node gets a fault`() {
         let struck = steps(5, [.kill]).flatMap(\.victims)
         for node in 0..<5 { #expect(struck.count { $0 == node } > 100) }
     }
 
-    @Test func `a short run has a kill of all as well`() {
+    @Test func `a short run also kills all nodes once`() {
         #expect(steps(3, [.kill, .killall], count: 3).contains { $0.fault == .killall })
     }
 
-    @Test func `a short run with two programs has a change between them`() {
+    @Test func `a short run with two programs switches between them`() {
         var settings = CrashTestSettings(seed: 1, folder: "")
         (settings.faults, settings.earlierProgram) = ([.kill, .killall, .upgrade], "earlier")
         var plan = NemesisPlan(settings)
         #expect((0..<6).map { _ in plan.next().fault }.count { $0 == .upgrade } >= 3)
     }
 
-    @Test func `a single node is not spared`() {
+    @Test func `a single node also gets faults`() {
         #expect(steps(1, [.kill], count: 20).allSatisfy { $0.victims == [0] })
     }
 }

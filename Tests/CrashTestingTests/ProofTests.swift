@@ -63,7 +63,7 @@ import Testing
         #expect(found.texts.contains { $0.contains(word) }, "line \(line): \(found.texts)")
     }
 
-    @Test func `the empty entry at which replicas compare their states is no finding`() throws {
+    @Test func `the entry at which replicas compare their states is not a violation`() throws {
         let world = try World()
         try world.onAll(
             """
@@ -102,7 +102,7 @@ import Testing
         }
     }
 
-    @Test func `an answered increment that is lost is found`() throws {
+    @Test func `a lost answered increment is detected`() throws {
         try finds("has 0 times") { world in
             try world.onAll("DELETE FROM journal WHERE log_index = 20; UPDATE groups SET commit_index = 19")
         }
@@ -111,11 +111,11 @@ import Testing
         }
     }
 
-    @Test func `an answered increment that is not committed is found`() throws {
+    @Test func `an answered increment that is not committed is detected`() throws {
         try finds("has 0 times") { try $0.onAll("UPDATE groups SET commit_index = 19") }
     }
 
-    @Test func `an increment that is there twice is found`() throws {
+    @Test func `a duplicated increment is detected`() throws {
         try finds("has 2 times") { world in
             try world.onAll(
                 """
@@ -128,7 +128,7 @@ import Testing
         }
     }
 
-    @Test func `an entry that nobody asked for is found`() throws {
+    @Test func `an entry that no caller sent is detected`() throws {
         try finds("no caller asked for") {
             try $0.onAll("UPDATE journal SET request_key = 'caller-0-99' WHERE log_index = 3")
         }
@@ -136,7 +136,7 @@ import Testing
         try finds("no caller asked for") { try $0.onAll("UPDATE journal SET entity = 'd1' WHERE log_index = 3") }
     }
 
-    @Test func `an entry that is not what its caller was told is found`() throws {
+    @Test func `an entry that contradicts its caller's answer is detected`() throws {
         for (change, word) in [
             ("reply = '77'", "reply 77"), ("term = 9", "term 9"), ("entity = 'c9'", "no caller asked for"),
             ("first_revision = 9", "revision 9"), ("events = '[]'", "events []"),
@@ -145,11 +145,11 @@ import Testing
         }
     }
 
-    @Test func `a gap in a log is found`() throws {
+    @Test func `a gap in a log is detected`() throws {
         try finds("where 5 should be") { try $0.onAll("DELETE FROM journal WHERE log_index = 5") }
     }
 
-    @Test func `journals that differ in any column are found`() throws {
+    @Test func `journals that differ in any column are detected`() throws {
         for change in [
             "recorded_at = 1001", "checksum = 4", "fingerprint = 6", "term = 4", "acknowledged_below = 0",
             "session_opened = 0",
@@ -161,7 +161,7 @@ import Testing
         }
     }
 
-    @Test func `a stale read is found`() throws {
+    @Test func `a stale read is detected`() throws {
         try finds("not linearizable") { world in
             var read = world.last[0]!
             (read.value, read.from, read.to) = (world.calls[0][0].value, 4_000, 4_001)
@@ -169,7 +169,7 @@ import Testing
         }
     }
 
-    @Test func `a balance that is not what the events add up to is found`() throws {
+    @Test func `a balance that differs from the sum of its events is detected`() throws {
         try finds("add up to") { $0.last[1]!.value += 1 }
     }
 }

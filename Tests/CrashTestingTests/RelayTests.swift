@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    @Test func `a cut in one direction holds what goes there, and lets it go on when healed`() async throws {
+    @Test func `a one-way cut holds bytes back, and delivers them when it heals`() async throws {
         let bench = try Bench()
         let (dialer, node) = try await bench.connect(from: 0, to: 1)
         bench.relay.change { $0.blocked = [Relay.Flow(from: 0, to: 1)] }
@@ -86,7 +86,7 @@ import Testing
         #expect(try await Self.read(2, from: node) == [4, 5])
     }
 
-    @Test func `a cut between two nodes is none for a client`() async throws {
+    @Test func `a cut between two nodes does not affect clients`() async throws {
         let bench = try Bench()
         let (dialer, node) = try await bench.connect(from: nil, to: 1)
         bench.relay.change { $0.blocked = [Relay.Flow(from: 0, to: 1), Relay.Flow(from: 1, to: 0)] }
@@ -94,7 +94,7 @@ import Testing
         #expect(try await Self.read(1, from: node) == [9])
     }
 
-    @Test func `a connection that is to break does so, with a part of its bytes`() async throws {
+    @Test func `a connection that is set to break delivers only part of its bytes`() async throws {
         let bench = try Bench()
         let (dialer, node) = try await bench.connect(from: 0, to: 1)
         bench.relay.change { $0.breaking = [Relay.Flow(from: 0, to: 1)] }
@@ -104,7 +104,7 @@ import Testing
         #expect(try await Self.read(4_000, from: node).count < 4_000)
     }
 
-    @Test func `late bytes come in their order`() async throws {
+    @Test func `delayed bytes arrive in order`() async throws {
         let bench = try Bench()
         let (dialer, node) = try await bench.connect(from: 0, to: 1)
         bench.relay.change { $0.delay = 0...40 }

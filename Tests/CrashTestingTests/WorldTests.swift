@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastCrashTesting
 
 @Suite struct SteppedClockTests {
-    @Test func `steps go to both ends of the range and back to the right time`() {
+    @Test func `clock steps reach both ends of the range, and return to the right time`() {
         var generator = RandomGenerator(seed: 7)
         let steps = (0..<400).map { _ in SteppedClock.draw(&generator) }
         #expect(steps.contains(.max) && steps.contains(.min) && steps.contains(0))
@@ -13,7 +13,7 @@ import Testing
         #expect(steps.contains { $0 > 86_400_000 && $0 < .max } && steps.contains { $0 < -86_400_000 && $0 > .min })
     }
 
-    @Test func `a step is one number in the file`() throws {
+    @Test func `a clock step is written to the file as one number`() throws {
         let path = NSTemporaryDirectory() + "/clock-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: path) }
         let clock = try SteppedClock(path: path)
@@ -28,7 +28,7 @@ extension Int64 {
 }
 
 @Suite struct HTTPAnswerTests {
-    @Test func `an answer is whole only with the length that its head names`() {
+    @Test func `an HTTP answer is complete only once it has its Content-Length`() {
         let whole = Array("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}".utf8)
         #expect(HTTPCaller.parse(whole)?.status == 200)
         #expect(HTTPCaller.parse(whole)?.body == Array("{}".utf8))

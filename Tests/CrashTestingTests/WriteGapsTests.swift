@@ -22,16 +22,16 @@ import Testing
         #expect(gaps(calls, kill) == [WriteGaps.Gap(fault: 0, group: 1, nanoseconds: 210)])
     }
 
-    @Test func `an owner that went on was not struck`() {
+    @Test func `an owner that keeps its term has no write gap`() {
         #expect(gaps([call(1, term: 2, 10, 90), call(1, term: 2, 110, 120)], kill) == [])
     }
 
-    @Test func `a shard that nobody writes to any more has none`() {
+    @Test func `a shard without later writes has no write gap`() {
         #expect(gaps([call(1, term: 2, 10, 90)], kill) == [])
         #expect(gaps([], kill) == [])
     }
 
-    @Test func `shards of other owners have none`() {
+    @Test func `shards of other owners have no write gap`() {
         #expect(gaps([call(2, term: 2, 10, 90), call(2, term: 3, 110, 400)], kill) == [])
     }
 
@@ -44,7 +44,7 @@ import Testing
         #expect(gaps(calls, record).map(\.nanoseconds) == [150, 50])
     }
 
-    @Test func `the spread has the median and the worst`() {
+    @Test func `the summary of gaps has the median and the maximum`() {
         let spread = Spread(nanoseconds: [5_000_000, 1_000_000, 900_040_000])
         #expect(spread?.median == 5)
         #expect(spread?.worst == 900)

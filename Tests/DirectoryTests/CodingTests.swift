@@ -63,7 +63,7 @@ struct CodingTests {
         }
     }
 
-    @Test("State, commands, orders, reports and refusals come back as they went")
+    @Test("State, commands, orders, reports and refusals survive a round trip")
     func roundTrips() throws {
         var state = try DirectoryState.cluster(4)
         try state.perform(.registerKind(name: "counter", shards: 5, replication: nil))

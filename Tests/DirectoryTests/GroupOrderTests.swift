@@ -22,7 +22,7 @@ struct GroupOrderTests {
         return order(action).validity(at: report, isAlive: { !dead.contains($0) })
     }
 
-    @Test("An order of another term, configuration, leader or group, or amid a change, does nothing")
+    @Test("An order is ignored for another term, configuration, leader or group, and during a change")
     func stale() {
         let action = GroupOrder.Action.remove(node: NodeID(3), keeping: 2)
         #expect(validity(action) == .obey)
@@ -33,7 +33,7 @@ struct GroupOrderTests {
         #expect(validity(action) { $0.isSettled = false } == .stale)
     }
 
-    @Test("What is done already is stale")
+    @Test("An order that is already carried out is stale")
     func done() {
         #expect(validity(.addLearner(node: NodeID(4))) == .stale)
         #expect(validity(.addLearner(node: NodeID(2))) == .stale)
@@ -55,7 +55,7 @@ struct GroupOrderTests {
         #expect(validity(.promote(node: NodeID(4)), dead: nodes(2, 3)) == .unsafe)
     }
 
-    @Test("A voter goes only if enough others are alive and caught up, and a majority of those that remain")
+    @Test("A voter is removed only if enough others are alive and caught up, and form a majority")
     func remove() {
         #expect(validity(.remove(node: NodeID(3), keeping: 3)) == .unsafe)
         #expect(validity(.remove(node: NodeID(3), keeping: 2), dead: nodes(3)) == .obey)

@@ -82,7 +82,7 @@ struct KindTests {
         #expect(partners.count == 6)
     }
 
-    @Test("Group numbers go on from kind to kind, and a shard is found by its name")
+    @Test("Group numbers continue across kinds, and a shard is found by its name")
     func groupNumbers() throws {
         var state = try DirectoryState.cluster(3)
         try state.perform(.registerKind(name: "counter", shards: 10, replication: nil))
@@ -121,7 +121,7 @@ struct KindTests {
         #expect(try state.decide(report(4, nodes(1, 2, 3))) == [])
     }
 
-    @Test("A replica may go only when the group went on without it, it is not wanted, and it knows nothing newer")
+    @Test("A replica is deleted only if its group has dropped it, it is not wanted, and it has nothing newer")
     func retiring() throws {
         var state = try DirectoryState.cluster(4)
         try state.perform(.registerKind(name: "counter", shards: 1, replication: nil))
@@ -150,7 +150,7 @@ struct KindTests {
 
 @Suite("DirectoryState, moves by an operator")
 struct MoveTests {
-    @Test("A shard moves to a replica by its leadership alone")
+    @Test("A shard moves to one of its replicas by a transfer of leadership alone")
     func toReplica() throws {
         var state = try DirectoryState.cluster(3)
         try state.perform(.registerKind(name: "counter", shards: 3, replication: nil))
@@ -234,7 +234,7 @@ struct MoveTests {
         #expect(state.placement(1)?.replicas == nodes(1, 3))
     }
 
-    @Test("A new kind begins on the nodes that run it, and on all of them if nobody says so")
+    @Test("A new kind starts on the nodes that run it, or on all nodes if none has reported it")
     func firstRunners() throws {
         let state = try DirectoryState.cluster(3)
         func voters(_ runs: @escaping (NodeID) -> Bool) throws -> [[NodeID]] {
@@ -247,7 +247,7 @@ struct MoveTests {
         #expect(try voters { _ in false } == Array(repeating: nodes(1, 2, 3), count: 4))
     }
 
-    @Test("Replicas go to nodes once they run the kind, and from nodes that run it no more")
+    @Test("Replicas move to nodes that run the kind, and away from nodes that no longer do")
     func laterRunners() throws {
         var state = try DirectoryState.cluster(3)
         for event in try state.decide(
@@ -305,7 +305,7 @@ struct MoveTests {
         #expect(placed(runners: Set(nodes(1, 2, 4)), silent: []) == nodes(1, 2, 4))
     }
 
-    @Test("A handler's effects are paused until they are resumed, and over a checkpoint")
+    @Test("A handler stays paused across a checkpoint until it is resumed")
     func pausedEffects() throws {
         var state = try DirectoryState.cluster(1)
         #expect(try state.perform(.pauseEffects(handler: "receipt")) == [.effectsPaused(handler: "receipt")])
@@ -317,7 +317,7 @@ struct MoveTests {
         #expect(state.pausedEffects == [])
     }
 
-    @Test("Timers are held from a restore until they are released, and over a checkpoint")
+    @Test("Timers stay held after a restore, across a checkpoint, until they are released")
     func suspendedTimers() throws {
         var state = try DirectoryState.cluster(1)
         #expect(try state.perform(.releaseTimers) == [])

@@ -33,7 +33,7 @@ struct MemberTests {
         #expect(try state.decide(founding) == [])
     }
 
-    @Test("A directory is founded once, and nothing comes before")
+    @Test("A directory is founded once, and accepts no command before that")
     func foundedOnce() throws {
         #expect(refusal { _ = try DirectoryState().decide(.remove(node: NodeID(1))) }?.code == .notFounded)
         let state = try DirectoryState.cluster(1)
@@ -42,7 +42,7 @@ struct MemberTests {
         #expect(refusal { _ = try state.decide(other) }?.code == .alreadyFounded)
     }
 
-    @Test("A file that asks again gets its id again, also with another start and address")
+    @Test("A journal that joins again gets the same id, even with another start and address")
     func joinAgain() throws {
         var state = try DirectoryState.cluster(1)
         func join(_ counter: UInt64, _ process: Int, _ place: Int) -> DirectoryCommand {
@@ -89,7 +89,7 @@ struct MemberTests {
         #expect(refusal { try state.perform(other) }?.code == .otherFile)
     }
 
-    @Test("A removed member's file is refused for good, by its id and by a new join")
+    @Test("A removed member's journal is refused permanently, also if it joins again")
     func removedStaysOut() throws {
         var state = try DirectoryState.cluster(2)
         try state.perform(.remove(node: NodeID(2)))
@@ -133,7 +133,7 @@ struct MemberTests {
         #expect(try state.decide(.remove(node: NodeID(2))) == [])
     }
 
-    @Test("A name belongs to one member at a time; without one a member gets its number's")
+    @Test("Member names are unique, and the default name comes from the member's number")
     func names() throws {
         var state = try DirectoryState.cluster(1)
         func join(_ number: Int, _ name: String) -> DirectoryCommand {
@@ -150,7 +150,7 @@ struct MemberTests {
         #expect(refusal { try state.perform(join(4, String(repeating: "n", count: 65))) }?.code == .malformedName)
     }
 
-    @Test("A person finds a member by id, name or address")
+    @Test("A member is found by id, name or address")
     func lookup() throws {
         let state = try DirectoryState.cluster(3)
         #expect(try state.member(named: "2").id == NodeID(2))
@@ -165,7 +165,7 @@ struct MemberTests {
         #expect(refusal { try state.admit(Limits.nodesMax + 1) }?.code == .tooManyNodes)
     }
 
-    @Test("Statuses change along their arrows only", arguments: MemberStatus.allCases)
+    @Test("A member's status changes only along the allowed transitions", arguments: MemberStatus.allCases)
     func arrows(_ status: MemberStatus) throws {
         var state = try DirectoryState.cluster(2)
         try state.perform(.setStatus(node: NodeID(2), status: .down))

@@ -4,7 +4,8 @@ import Testing
 @Suite("NodeAddress")
 struct NodeAddressTests {
     @Test(
-        "Reads what it writes", arguments: ["127.0.0.1:7400", "node-1.example.org:1", "[::1]:65535", "localhost:7400"])
+        "An address survives a round trip through text",
+        arguments: ["127.0.0.1:7400", "node-1.example.org:1", "[::1]:65535", "localhost:7400"])
     func roundTrip(_ text: String) throws {
         #expect(try NodeAddress(text).description == text)
     }
@@ -16,7 +17,7 @@ struct NodeAddressTests {
     }
 
     @Test(
-        "Anything else is refused with a reason",
+        "A malformed address is refused with a reason",
         arguments: [
             ("", "no port"), ("localhost", "no port"), ("localhost:", "port ''"), ("localhost:0", "port '0'"),
             ("localhost:65536", "port '65536'"), ("localhost:+80", "port '+80'"),

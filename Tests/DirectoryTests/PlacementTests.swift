@@ -82,7 +82,7 @@ struct PlacedCluster {
 
 @Suite("Placement by kind, zone and load")
 struct PlacementTests {
-    @Test func `each kind is spread within one as the cluster grows`() throws {
+    @Test func `each kind stays balanced to within one shard as the cluster grows`() throws {
         var cluster = try PlacedCluster("-", kinds: [10, 10, 10, 7, 32, 1])
         for count in 2...13 {
             try cluster.join("-")
@@ -195,7 +195,7 @@ struct PlacementTests {
 
     // MARK: Copysets
 
-    @Test func `the published probabilities are the planner's`() throws {
+    @Test func `the documented probabilities match the planner's placements`() throws {
         var plain = try PlacedCluster("--", kinds: [300])
         var zoned = try PlacedCluster("ab", kinds: [300])
         var table = ""

@@ -6,7 +6,7 @@ import Testing
 struct PlanStormTests {
     func expectDone(_ model: ClusterModel, _ seed: UInt64) { PlanPropertyTests().expectDone(model, seed) }
 
-    @Test("Whatever happens, with steps lost, late and doubled, no rule is broken and the cluster comes to rest")
+    @Test("The cluster keeps every rule and settles, although steps are lost, late and duplicated")
     func storm() throws {
         for seed in PlanPropertyTests.seeds {
             var model = try PlanPropertyTests.settled(seed, nodes: 1...7)
@@ -25,7 +25,7 @@ struct PlanStormTests {
         }
     }
 
-    @Test("With zones and copysets, too, it comes to rest, with every shard in as many zones as there are")
+    @Test("With zones and copysets the cluster settles, with every shard in as many zones as possible")
     func zonedStorm() throws {
         for seed in PlanPropertyTests.seeds.prefix(PlanPropertyTests.seeds.count / 2) {
             var model = try PlanPropertyTests.settled(seed, nodes: 5...11)
@@ -92,7 +92,7 @@ struct PlanStormTests {
         }
     }
 
-    @Test("From any placement and any half-done move it finds its way, no matter who began it")
+    @Test("The planner settles from any placement and any unfinished move")
     func halfDone() throws {
         for seed in PlanPropertyTests.seeds {
             var model = try PlanPropertyTests.settled(seed, nodes: 3...8)
@@ -158,7 +158,7 @@ struct PlanStormTests {
         }
     }
 
-    @Test("Kinds with one, two, three and five replicas are even together")
+    @Test("Kinds with one, two, three and five replicas are balanced together")
     func mixedReplication() throws {
         for seed in PlanPropertyTests.seeds {
             var generator = RandomGenerator(seed: seed)

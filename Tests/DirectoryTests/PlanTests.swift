@@ -37,7 +37,7 @@ struct PlanTests {
         }.joined(separator: "\n")
     }
 
-    @Test("A second node is heard, follows the directory, and takes a replica; the directory keeps its one voter")
+    @Test("A second node follows the directory and takes a replica; the directory keeps one voter")
     func secondNode() throws {
         var model = try model(nodes: 1)
         try model.directory.perform(
@@ -54,7 +54,7 @@ struct PlanTests {
         #expect(Self.transcripts.difference(transcript(&model), "third-node") == nil)
     }
 
-    @Test("A spare takes over from a node that stays down, copy before removal")
+    @Test("A spare replaces a node that stays down, and gets its copy before the removal")
     func spare() throws {
         var model = try model(nodes: 4, shards: 2)
         let victim = try #require(model.directory.shards[0].replicas.first { $0 != model.groups[1].leader })
@@ -79,7 +79,7 @@ struct PlanTests {
             })
     }
 
-    @Test("A dead node that is removed by hand goes at once, and the others go on as two")
+    @Test("A dead node that an operator removes leaves at once, and the other two continue")
     func removeDead() throws {
         var model = try model(nodes: 3)
         model.kill(NodeID(3))
@@ -105,7 +105,7 @@ struct PlanTests {
         #expect(Self.transcripts.difference(transcript(&model), "move") == nil)
     }
 
-    @Test("No removal while a wanted voter is silent: it is awaited until it counts as lost")
+    @Test("Nothing is removed while a wanted voter is silent and does not count as lost yet")
     func blocked() throws {
         var model = try model(nodes: 4)
         try model.directory.perform(.move(group: GroupID(1), node: NodeID(4)))
@@ -135,7 +135,7 @@ struct PlanTests {
         #expect(steps(nodes(3), directory: false).isEmpty)
     }
 
-    @Test("A node that comes and goes gets neither leadership nor replicas before it is steady")
+    @Test("A flapping node gets neither leadership nor replicas until it is steady")
     func flapping() throws {
         var model = try model(nodes: 3, shards: 3)
         let victim = NodeID(3)
@@ -152,7 +152,7 @@ struct PlanTests {
         }
     }
 
-    @Test("Nodes and groups that the directory does not know yet are no trouble")
+    @Test("The planner tolerates nodes and groups that the directory does not know yet")
     func strangers() throws {
         var model = try model(nodes: 3, shards: 1)
         model.groups[1].learners = nodes(9)
@@ -215,7 +215,7 @@ struct PlanTests {
         #expect(model.directory.member(NodeID(3))?.status == .removed)
     }
 
-    @Test("Nobody waits for a lost node that is kept for want of a spare: another can still leave")
+    @Test("A node can leave while a lost node is kept for lack of a spare")
     func lostDoesNotBlock() throws {
         var state = try DirectoryState.cluster(5)
         try state.perform(.registerKind(name: "counter", shards: 1, replication: 5))

@@ -6,7 +6,7 @@ extension EndToEnd {
     @Suite struct AdviceTests {
         private let baskets = (Stage.executable as NSString).deletingLastPathComponent + "/Baskets"
 
-        @Test func `help for an unknown command is an error of usage`() async throws {
+        @Test func `help for an unknown command is a usage error`() async throws {
             try await Stage.run { stage in
                 for arguments in [["nonsense", "--help"], ["cluster", "nonsense", "--help"], ["help", "nonsense"]] {
                     let result = try await stage.run(arguments)
@@ -35,7 +35,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `one state and one shard are in the singular`() async throws {
+        @Test func `messages use the singular for one state and one shard`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne(arguments: ["--shards", "1"])
                 _ = try await stage.increment("alice", by: 1, at: node)

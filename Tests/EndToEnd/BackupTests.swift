@@ -26,7 +26,7 @@ extension EndToEnd {
             return try await stage.start(launch)
         }
 
-        @Test func `a cluster under load is backed up at one cut, and comes back as a new cluster`() async throws {
+        @Test func `a cluster under load is backed up consistently, and restored as a new cluster`() async throws {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 for number in 0..<20 {
@@ -60,7 +60,7 @@ extension EndToEnd {
 
         /// This is why shards are held: of two successive commands on two shards, no backup may contain only the
         /// second.
-        @Test func `no cut has what came later without what came before`() async throws {
+        @Test func `a backup never has a later write without the earlier ones`() async throws {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
@@ -100,7 +100,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a shard that is held answers reads, and takes commands when it is released or its time is over`()
+        @Test func `a fenced shard answers reads, and takes commands after its release or its time-out`()
             async throws
         {
             try await Stage.run { stage in
@@ -152,7 +152,7 @@ extension EndToEnd {
             return counts
         }
 
-        @Test func `what is no whole backup is refused, and nothing is made`() async throws {
+        @Test func `an incomplete backup is refused, and nothing is created`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 for number in 0..<30 {
@@ -237,7 +237,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a cluster backup comes back up to a time`() async throws {
+        @Test func `a cluster backup is restored up to a given time`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 for amount: Int64 in [10, 5, 1] {

@@ -50,7 +50,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a balance that would leave the 64-bit range stays`() async throws {
+        @Test func `an increment that would overflow 64 bits leaves the balance unchanged`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 #expect(try await stage.increment("a", by: .max, at: node).line == "\(Int64.max)")
@@ -64,7 +64,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what only a program can send is refused as well`() async throws {
+        @Test func `invalid requests that the command line cannot send are also refused`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 let cluster = try await Cluster.connect(to: [node.address])
@@ -90,7 +90,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `no node to talk to is exit code 69`() async throws {
+        @Test func `a command that reaches no node exits with 69`() async throws {
             try await Stage.run { stage in
                 let address = "127.0.0.1:\(try FreePorts.pick(1)[0])"
                 let result = try await stage.run(["counter", "get", "a", "--timeout", "1", "--connect", address])
@@ -192,7 +192,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a seed that does not answer is waited for, then given up`() async throws {
+        @Test func `a node waits for a silent seed, and then gives up`() async throws {
             try await Stage.run { stage in
                 let settings = stage.folder + "/settings.json"
                 try Data("{\"join-timeout-seconds\": 1}".utf8).write(to: URL(fileURLWithPath: settings))
@@ -219,7 +219,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `bad arguments of a node are exit code 64`() async throws {
+        @Test func `a node with bad arguments exits with 64`() async throws {
             try await Stage.run { stage in
                 for arguments in [
                     ["node"], ["node", "--data", "x", "--listen", "nowhere"],

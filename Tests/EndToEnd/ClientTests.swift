@@ -128,7 +128,9 @@ extension EndToEnd {
         ]
 
         @Test(arguments: Runtime.allCases)
-        func `a command is sent under one key until it is answered, and each ending has its name`(_ runtime: Runtime)
+        func `a command is retried under one key until it is answered, and each outcome is distinguished`(
+            _ runtime: Runtime
+        )
             async throws
         {
             try await Stage.run { stage in
@@ -165,8 +167,7 @@ extension EndToEnd {
         ]
 
         @Test(arguments: Runtime.allCases)
-        func `a feed is followed over the end of its node, and brings each event once`(_ runtime: Runtime) async throws
-        {
+        func `a feed continues after its node ends, and delivers each event once`(_ runtime: Runtime) async throws {
             try await Stage.run { stage in
                 let bench = try await Bench(stage, runtime)
                 var node = bench.node

@@ -110,7 +110,9 @@ extension EndToEnd.Clients {
         """,
     ]
 
-    @Test(arguments: Runtime.allCases) func `every call has its result and its type`(_ runtime: Runtime) async throws {
+    @Test(arguments: Runtime.allCases) func `every call returns the right result, and passes strict type checks`(
+        _ runtime: Runtime
+    ) async throws {
         try await Stage.run { stage in
             let bench = try await Bench(stage, runtime)
             try await bench.operate("effects", "pause", "receipt")

@@ -92,7 +92,7 @@ extension EndToEnd {
         }
 
         @Test(arguments: seeds)
-        func `every copy of a random history leads to the same entities`(seed: UInt64) async throws {
+        func `every kind of copy of a random history has the same entities`(seed: UInt64) async throws {
             try await Stage.run { stage in
                 var draw = Draw(seed: seed)
                 let settings = stage.folder + "/settings.json"

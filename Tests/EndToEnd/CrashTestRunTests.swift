@@ -9,7 +9,7 @@ extension EndToEnd {
     @Suite struct CrashTestRuns {
         /// Each occurs once before any occurs again; a slow machine gets through fewer of them. Faults that replace
         /// a node or run broken code take too long here: `tools/test --long` has them.
-        @Test func `faults other than kills lose nothing and double nothing`() async throws {
+        @Test func `faults other than kills neither lose nor duplicate a command`() async throws {
             try await Stage.run { stage in
                 let faults = "pause,terminate,point,cut,delay,full,twice,reader,locker,clock"
                 let result = try await stage.run(
@@ -27,7 +27,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.long) func `ten thousand callers under whom an owner dies are all answered, each increment once`()
+        @Test(.long) func `ten thousand callers are all answered when an owner dies, and each increment counts once`()
             async throws
         {
             try await Stage.run(isAlone: true) { stage in
@@ -42,7 +42,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.long) func `packets lost between network namespaces cost nothing that was answered`() async throws {
+        @Test(.long) func `packet loss between network namespaces loses no answered command`() async throws {
             try await Stage.run { stage in
                 let result = try await stage.run(
                     ["crash-test", "--seconds", "8", "--faults", "netns", "--seed", "5", "--json"],

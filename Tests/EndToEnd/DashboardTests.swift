@@ -56,7 +56,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what is not known during a failover is not shown as a number, or as up`() async throws {
+        @Test func `unknown values during a failover are not shown as numbers, or as up`() async throws {
             try await run { page, address in
                 try await page.open(address)
                 try await page.expect("$('members').textContent", has: "up")
@@ -117,7 +117,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what happens to a kind is followed, and what waits for a person is at hand`() async throws {
+        @Test func `the dashboard follows a kind's events, lists parked work, and sends operators' requests`()
+            async throws
+        {
             try await run { page, address in
                 try await page.open("\(address)#kind=counter&id=poor")
                 try await page.expect("$('state').textContent", has: #""balance": 3"#)
@@ -137,7 +139,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `one press of the button is one command, whatever becomes of its attempts`() async throws {
+        @Test func `one press of the button is one command, however often it is retried`() async throws {
             try await run { page, address in
                 try await page.open("\(address)#kind=counter&id=poor")
                 try await page.expect("$('state').textContent", has: #""balance": 3"#)

@@ -21,7 +21,7 @@ extension EndToEnd {
 
             """
 
-        @Test func `the demo prints its steps, loses its owner of alice, and loses no increment`() async throws {
+        @Test func `the demo prints its steps, kills the owner of alice, and loses no increment`() async throws {
             try await Stage.run { stage in
                 let folder = stage.folder + "/demo"
                 let demo = try await stage.run(["demo", "--folder", folder], timeout: .seconds(120))
@@ -40,7 +40,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `an interrupted demo takes its nodes with it`() async throws {
+        @Test func `an interrupted demo stops its nodes`() async throws {
             try await Stage.run { stage in
                 let folder = stage.folder + "/demo"
                 let demo = try ChildProcess.start(
@@ -89,7 +89,7 @@ extension EndToEnd {
             #expect(!list.output.contains(temporary), "a node still runs")
         }
 
-        @Test func `the examples' demo moves money past a kill, and has an order expire while no node runs`()
+        @Test func `the examples' demo moves money across a kill, and expires an order while no node runs`()
             async throws
         {
             try await Stage.run { stage in

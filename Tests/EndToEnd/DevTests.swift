@@ -86,7 +86,7 @@ extension EndToEnd {
 
         @Test
         func
-            `what is saved is built and run by one node after the other, and what does not build or start changes nothing else`()
+            `a saved change is built and rolled out node by node, and a broken one changes nothing else`()
             async throws
         {
             try await Stage.run { stage in
@@ -127,7 +127,8 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: [SIGINT, SIGKILL]) func `a build ends with its command, and a folder that was named stays`(
+        @Test(arguments: [SIGINT, SIGKILL])
+        func `ending the command ends its build, and keeps a folder that the user named`(
             _ signal: Int32
         ) async throws {
             try await Stage.run { stage in

@@ -11,7 +11,7 @@ extension EndToEnd {
             return Dictionary(checks.map { ($0["check"]?.string ?? "", $0) }) { first, _ in first }
         }
 
-        @Test func `the doctor finds a clock astray, and leaves a folder as it is`() async throws {
+        @Test func `the doctor detects a wrong clock, and does not change the folder`() async throws {
             try await Stage.run { stage in
                 let first = try await stage.startOne()
                 var launch = try stage.launch("node2", seeds: [first.address])

@@ -71,7 +71,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a backup from before an erasure comes back without what was erased since`() async throws {
+        @Test func `a restored backup lacks the entities that were erased after it was taken`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 for number in 1...5 {
@@ -138,7 +138,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what cannot be erased is told by exit codes`() async throws {
+        @Test func `each erasure that fails has its exit code`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 for (arguments, code) in [

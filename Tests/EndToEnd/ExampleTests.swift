@@ -36,7 +36,9 @@ extension EndToEnd {
 
     /// The examples as programs.
     @Suite struct ExamplePrograms {
-        @Test(.long) func `no article is lost or made when nodes stop, are cut off or end in mid-write`() async throws {
+        @Test(.long) func `no article is lost or created when nodes stop, are cut off or die while writing`()
+            async throws
+        {
             let workload = Workload<ShoppingCart> { random in
                 let quantity = Int.random(in: 1...9, using: &random)
                 if Int.random(in: 0..<3, using: &random) == 0 {
@@ -68,7 +70,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what several kinds must come to together is asked for at the end, and told with the rest`()
+        @Test func `an invariant over several kinds is checked at the end, and reported with the other results`()
             async throws
         {
             let accounts = Workload<BankAccount> { _ in
@@ -95,7 +97,7 @@ extension EndToEnd {
             try FileManager.default.removeItem(atPath: failed.folder)
         }
 
-        @Test func `an invariant that breaks is found, and the nodes' folders are kept`() async throws {
+        @Test func `a broken invariant is detected, and the nodes' folders are kept`() async throws {
             let workload = Workload<BankAccount> { _ in
                 BankAccount.Deposit(cents: 1)
             } invariant: {
@@ -114,7 +116,7 @@ extension EndToEnd {
             try FileManager.default.removeItem(atPath: failed.folder)
         }
 
-        @Test func `an operator sees what is on its way, cancels a timer, and drops an effect that nobody takes`()
+        @Test func `an operator lists pending work, cancels a timer, and drops an undeliverable effect`()
             async throws
         {
             try await Stage.run { stage in
@@ -154,8 +156,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `the effects of a paused handler wait over a restart, and are done once it is resumed`() async throws
-        {
+        @Test func `the effects of a paused handler wait across a restart, and run once it is resumed`() async throws {
             try await Stage.run { stage in
                 let hook = try Receiver()
                 defer { hook.stop() }
@@ -190,7 +191,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `timers that were due before a restore wait for a word, over a kill as well, and later ones go on`()
+        @Test func `timers that were due before a restore stay held, also across a kill, and later ones fire`()
             async throws
         {
             try await Stage.run { stage in
@@ -244,8 +245,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a program of one's own has the commands that look after a cluster, and says its name`() async throws
-        {
+        @Test func `an application has the operators' commands, and uses its own name in messages`() async throws {
             try await Stage.run { stage in
                 var launch = try stage.launch("node1")
                 launch.executable = try builtProgram("holdfast-examples")
@@ -262,7 +262,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `its entities are reached from the command line, and looked after like counters`() async throws {
+        @Test func `an application's entities are used and managed from the command line, like counters`() async throws
+        {
             try await Stage.run { stage in
                 let settings = stage.folder + "/settings.json"
                 try Data(#"{"checkpoint-entries": 1}"#.utf8).write(to: URL(fileURLWithPath: settings))
@@ -395,7 +396,7 @@ extension EndToEnd {
             #"{"items":[{"sku":"tea","quantity":2,"cents":150}],"expiresAfterMilliseconds":\#(milliseconds)}"#
         }
 
-        @Test func `a program that has not been built is told`() {
+        @Test func `asking for a program that was not built throws an error`() {
             #expect(throws: (any Error).self) { try builtProgram("no-such-program") }
         }
     }

@@ -5,7 +5,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct Exports {
-        @Test func `an export comes back with values, revisions and request ids`() async throws {
+        @Test func `an imported export has the same values, revisions and request ids`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 _ = try await stage.increment("alice", by: 10, requestID: "r1", at: node)
@@ -45,7 +45,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `an import with a broken line names it and makes nothing`() async throws {
+        @Test func `an import with a broken line names it and creates nothing`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 for number in 0..<5 { _ = try await stage.increment("c\(number)", by: 1, at: node) }
@@ -133,7 +133,7 @@ extension EndToEnd {
     }
 
     @Suite struct ShellCommands {
-        @Test func `a shell takes lines from a pipe, and tells which of them failed`() async throws {
+        @Test func `the shell reads lines from a pipe, and reports which of them failed`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 func shell(_ lines: String) async throws -> (

@@ -80,7 +80,7 @@ extension EndToEnd {
         }
 
         @Test(arguments: EndToEnd.cases(["devour"], long: ["spin"]))
-        func `a command that never returns, or eats memory, ends one process at most`(name: String) async throws {
+        func `a command that never returns, or exhausts memory, ends at most one process`(name: String) async throws {
             try await Stage.run { stage in
                 let nodes = try await startThree(stage, "enable=no", memory: name == "devour" ? 3 << 30 : nil)
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
@@ -170,7 +170,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a node that a command has ended knows it when it is back, and is not ended again`() async throws {
+        @Test func `a node that a command crashed remembers it after the restart, and does not crash again`()
+            async throws
+        {
             try await Stage.run { stage in
                 let node = try await stage.start(launch(stage, "alone", "enable=no"))
                 let cluster = try await Cluster.connect(to: [node.address])

@@ -12,7 +12,7 @@ extension EndToEnd {
                 ["birth:1", "before-commit:1"],
                 long: ["migration:1", "opened:1", "database-write:1", "database-write:5", "wal-write:2", "committed:1"])
         )
-        func `a node that dies in its first start begins again, at whatever point`(point: String) async throws {
+        func `a node that dies at any point of its first start can start again`(point: String) async throws {
             try await Stage.run { stage in
                 var launch = try stage.launch("node1")
                 launch.environment["HOLDFAST_KILL_POINT"] = point
@@ -24,7 +24,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what was answered is there after a death between flush and answer, and before`() async throws {
+        @Test func `answered commands survive a crash before, during and after a commit`() async throws {
             try await Stage.run { stage in
                 var node = try await stage.startOne()
                 #expect(try await stage.increment("alice", by: 10, at: node).line == "10")
@@ -140,7 +140,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a program that holds the write lock, or a read transaction, stops nobody for good`() async throws {
+        @Test func `another program's write lock or read transaction does not block the node permanently`() async throws
+        {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 #expect(try await stage.increment("alice", by: 1, at: node).line == "1")

@@ -5,7 +5,7 @@ import Testing
 extension EndToEnd {
     /// What the command line says about a kind that changed without a new version. `KindFormTests` has the rollouts.
     @Suite struct ForgottenVersionTests {
-        @Test func `check, kinds, doctor and the log name the change`() async throws {
+        @Test func `check, kinds, doctor and the log report code that changed without a new version`() async throws {
             try await Stage.run { stage in
                 let program = (Stage.executable as NSString).deletingLastPathComponent + "/Baskets"
                 func run(_ arguments: [String], change: String = "", at node: ChildNode? = nil) async throws

@@ -16,7 +16,7 @@ extension EndToEnd {
             return !node.isReady && node.process.exit == nil && node.endOfLog().contains("waiting for the other seeds")
         }
 
-        @Test func `three nodes that name each other begin one cluster, and none begins a second`() async throws {
+        @Test func `three nodes that name each other as seeds found exactly one cluster`() async throws {
             try await Stage.run { stage in
                 let ports = try FreePorts.pick(3)
                 let seeds = ports.map { "127.0.0.1:\($0)" }

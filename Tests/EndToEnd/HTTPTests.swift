@@ -26,7 +26,7 @@ extension EndToEnd {
             return launch
         }
 
-        @Test func `curl counts at one node, and another node has it`() async throws {
+        @Test func `an increment sent with curl to one node is visible at another`() async throws {
             try await Stage.run { stage in
                 let first = try await stage.start(try launch("node1", stage: stage))
                 let second = try await stage.start(try launch("node2", stage: stage, seeds: [first.address]))
@@ -79,7 +79,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.needsBrowser) func `the dashboard asks for a token where the node does`() async throws {
+        @Test(.needsBrowser) func `the dashboard asks for a token if the node requires one`() async throws {
             try await Stage.run { stage in
                 let file = "\(stage.folder)/tokens.json"
                 _ = try await stage.run(["token", "create", "a", "--role", "read", "--file", file])

@@ -47,7 +47,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a backup comes back as a cluster of one that others can join`() async throws {
+        @Test func `a backup is restored as a cluster of one that others can join`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 _ = try await stage.increment("alice", by: 10, requestID: "r1", at: node)
@@ -104,7 +104,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a damaged journal is told and not restored`() async throws {
+        @Test func `a damaged journal is reported and not restored`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 _ = try await stage.increment("needle-in-the-file", by: 4_711, at: node)
@@ -126,7 +126,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a state that its events do not make is told, though its checksum is right, and not restored`()
+        @Test func `a state that contradicts its events is reported and not restored, although its checksum is right`()
             async throws
         {
             try await Stage.run { stage in
@@ -176,7 +176,7 @@ extension EndToEnd {
                 with: connection.prepare(StateRows.replaceEntity))
         }
 
-        @Test func `a journal that is not there is exit code 66`() async throws {
+        @Test func `a missing journal exits with 66`() async throws {
             try await Stage.run { stage in
                 for command in ["status", "events", "verify"] {
                     let result = try await stage.run(["journal", command, "--data", stage.folder + "/nowhere"])

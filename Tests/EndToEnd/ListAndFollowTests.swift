@@ -23,7 +23,7 @@ extension EndToEnd {
             return try lines(process.output).map { try JSONValue.parse($0) }
         }
 
-        @Test func `entities are found and followed at every node, through the loss of one`() async throws {
+        @Test func `entities can be listed and followed at every node, also after one is lost`() async throws {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 for number in 1...12 {
@@ -104,7 +104,7 @@ extension EndToEnd {
             return try lines(text).map { try JSONValue.parse($0)["id"]?.string ?? "?" }
         }
 
-        @Test(arguments: [true, false]) func `a worker that crashes has again what it had not dealt with`(isPiped: Bool)
+        @Test(arguments: [true, false]) func `a worker that crashes gets its unprocessed events again`(isPiped: Bool)
             async throws
         {
             try await Stage.run { stage in
@@ -137,7 +137,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `readers that share a name have every event once, and the parts of those that end`() async throws {
+        @Test func `readers that share a name get every event once, and take over from those that end`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 func start(_ number: Int) throws -> ChildProcess {
@@ -180,7 +180,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what cannot be used is told by exit codes`() async throws {
+        @Test func `each invalid request has its exit code`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 _ = try await stage.increment("a", by: 5, at: node)

@@ -22,7 +22,7 @@ extension EndToEnd {
             return (exit, (try? String(contentsOfFile: errors, encoding: .utf8)) ?? "")
         }
 
-        @Test func `a local cluster comes up, goes down, and comes back with what it held`() async throws {
+        @Test func `a local cluster starts, stops, and restarts with its data`() async throws {
             try await Stage.run { stage in
                 var port = try FreePorts.pick(1)[0]
                 while !FreePorts.isFree(port + 1) { port = try FreePorts.pick(1)[0] }
@@ -51,7 +51,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `an unknown word is answered with what there is`() async throws {
+        @Test func `an unknown subcommand prints the available ones`() async throws {
             try await Stage.run { stage in
                 let answer = try await Self.run(["upp"], in: stage, port: 7_400)
                 #expect(answer.exit == .code(64) && answer.errors.contains("tools/cluster up"), "\(answer)")

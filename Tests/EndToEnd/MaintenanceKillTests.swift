@@ -19,7 +19,7 @@ extension EndToEnd {
         }
 
         @Test
-        func `a node that dies while it takes in a checkpoint takes it in again, and has what was answered meanwhile`()
+        func `a node that dies while it installs a checkpoint installs it again, and catches up`()
             async throws
         {
             try await Stage.run { stage in

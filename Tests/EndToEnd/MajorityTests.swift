@@ -6,7 +6,7 @@ import Testing
 extension EndToEnd {
     /// What a cluster without a majority reports, and how a rolling update proceeds.
     @Suite struct Majorities {
-        @Test func `two nodes, one gone: commands and removals say at once what is missing, and go on when it is back`()
+        @Test func `with one of two nodes down, commands and removals fail at once and say why, until it returns`()
             async throws
         {
             try await Stage.run { stage in
@@ -31,7 +31,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a program with other kinds among the nodes has them placed where they are run`() async throws {
+        @Test func `kinds are placed only on the nodes whose program runs them`() async throws {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 func send(_ id: String, at node: ChildNode) async throws -> Stage.Result {

@@ -44,7 +44,7 @@ extension EndToEnd {
             return lines.joined(separator: "\n")
         }
 
-        @Test func `commands say what their transcript has`() async throws {
+        @Test func `the output of commands matches their transcripts`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 _ = try await stage.run(["cluster", "wait", "1", "--settled"], at: node)

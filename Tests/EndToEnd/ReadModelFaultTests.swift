@@ -90,7 +90,7 @@ extension EndToEnd {
         }
 
         @Test
-        func `read models are the sum over the journals, though their writer and an owner are killed under load`()
+        func `read models match the journals, although their writer and an owner are killed under load`()
             async throws
         {
             try await Stage.run { stage in

@@ -54,7 +54,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `every command of the README is run, here or where the list says`() throws {
+        @Test func `every command of the README is run, here or by a listed test`() throws {
             let document = ReadmeScript.readme
             let scripts = ReadmeScript.all(in: document).flatMap(\.lines)
             let commands = ReadmeScript.commandsLeftAlone(in: document)
@@ -73,7 +73,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `blocks are put together by heading, and others are told apart`() {
+        @Test func `runnable blocks are joined by heading, and other blocks are left out`() {
             let document = """
                 # A
                 ```sh
@@ -108,7 +108,7 @@ extension EndToEnd {
             #expect(ReadmeScript.commandsLeftAlone(in: document) == ["no", "holdfast one", "tools/two --x"])
         }
 
-        @Test func `a number in the output is the whole number`() {
+        @Test func `an expected number does not match part of a longer one`() {
             let twenty = ReadmeScript.Expectation(text: "20")
             #expect(twenty.end(in: "1000020\n201") == nil)
             #expect(twenty.end(in: "1000020\n20 a").map { "1000020\n20 a"[$0...] } == " a")

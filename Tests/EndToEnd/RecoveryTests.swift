@@ -9,7 +9,8 @@ import Testing
 extension EndToEnd {
     /// `docs/operate/recover.md`, with the checks that its script cannot make.
     @Suite struct Recoveries {
-        @Test func `the drill: one zone costs under a second, and two cost what the report says`() async throws {
+        @Test func `losing one zone costs under a second, and losing two costs what the recovery reports`() async throws
+        {
             try await Stage.run(isAlone: true) { stage in
                 let first = try await stage.startOne(arguments: ["--zone", "a"])
                 func start(_ number: Int, _ zone: String) async throws -> ChildNode {

@@ -19,7 +19,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a backup counts the entries that it has, and a restore says that pins and names are gone`()
+        @Test func `a backup reports its number of entries, and a restore that pins and names are gone`()
             async throws
         {
             try await Stage.run { stage in
@@ -73,7 +73,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a recovery warns of messages, and ends with 75 if its time is over after it has begun`()
+        @Test func `a recovery warns about messages, and exits with 75 if it times out after it has begun`()
             async throws
         {
             try await Stage.run { stage in

@@ -89,7 +89,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a node that is lost is removed and replaced, and nothing is lost with it`() async throws {
+        @Test func `a lost node is removed and replaced without loss of data`() async throws {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 for number in 0..<10 { _ = try await stage.increment("c\(number)", by: 7, at: nodes[0]) }

@@ -79,7 +79,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `HTTPS asks for a token, says so to who asks for http, and logs no secret`() async throws {
+        @Test func `HTTPS requires a token, explains itself to plain HTTP clients, and logs no secret`() async throws {
             try await Stage.run { stage in
                 let keys = try await Keys(stage)
                 let file = stage.folder + "/tokens.json"
@@ -146,7 +146,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `beyond loopback a node needs certificates, or must be told that it needs none`() async throws {
+        @Test func `beyond loopback a node needs certificates, or an explicit opt-out`() async throws {
             try await Stage.run { stage in
                 let refused = try await stage.run(["node", "--data", "\(stage.folder)/n", "--listen", "0.0.0.0:0"])
                 #expect(

@@ -6,7 +6,7 @@ import Testing
 extension EndToEnd {
     @Suite struct Stopping {
         /// Without a checkpoint at shutdown, the view would show the states of the last one.
-        @Test func `what a node has come to is in its view of states once it has stopped in order`() async throws {
+        @Test func `after a clean stop, the view of states has the newest ones`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 for number in 0..<20 { _ = try await stage.increment("c\(number)", by: Int64(number), at: node) }
@@ -21,7 +21,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a node that waits for its majority in vain ends when it is told to`() async throws {
+        @Test func `a node that waits for a missing majority still stops on request`() async throws {
             try await Stage.run { stage in
                 let first = try await stage.startOne()
                 let second = try await stage.start(stage.launch("node2", seeds: [first.address]))

@@ -21,7 +21,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `nodes killed under load lose nothing and double nothing`() async throws {
+        @Test func `nodes killed under load neither lose nor duplicate a command`() async throws {
             try await Stage.run { stage in
                 let folder = stage.folder + "/crash-test"
                 let result = try await stage.run(
@@ -41,7 +41,7 @@ extension EndToEnd {
 
         @Test(
             .long, arguments: [["cut", "delay"], ["full", "twice", "reader", "locker", "pause"], ["clock", "kill"]])
-        func `faults of network, disk and folder lose nothing and double nothing`(faults: [String]) async throws {
+        func `faults of network, disk and folder neither lose nor duplicate a command`(faults: [String]) async throws {
             try await Stage.run { stage in
                 let folder = stage.folder + "/crash-test"
                 let result = try await stage.run(
@@ -105,7 +105,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a paused follower holds nobody up`() async throws {
+        @Test func `a paused follower delays no command`() async throws {
             try await Stage.run(isAlone: true) { stage in
                 let nodes = try await stage.startThree()
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))

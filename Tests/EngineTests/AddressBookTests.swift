@@ -35,7 +35,7 @@ import Testing
         StartHistory(count: UInt64(processes.count), processes: processes.reversed())
     }
 
-    @Test func `a node that was met is written down once for each of its starts`() {
+    @Test func `a peer is recorded once for each of its starts`() {
         let engine = engine()
         let (first, second) = (UniqueID.random(), UniqueID.random())
         engine.meet(peer, at: "b:1", starts: starts(first))
@@ -47,7 +47,7 @@ import Testing
         #expect(written(engine) == [PeerIncarnation(node: peer, address: "b:2", start: 2, process: second)])
     }
 
-    @Test func `an old copy is doubted, however often it was started, by a node that has been restarted since`() {
+    @Test func `a restarted node still suspects an old copy of a peer, however often the copy was started`() {
         let (first, second, third) = (UniqueID.random(), UniqueID.random(), UniqueID.random())
         let engine = engine(peers: [PeerIncarnation(node: peer, address: "b:1", start: 2, process: second)])
         func doubt(_ starts: StartHistory) -> PeerRefusal? { engine.refusal(of: peer, file: file, starts: starts) }

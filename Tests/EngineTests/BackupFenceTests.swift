@@ -33,7 +33,7 @@ import Testing
         if case .committed(let committed)? = response { committed.index } else { nil }
     }
 
-    @Test func `a command that comes waits until the release`() throws {
+    @Test func `a command for a fenced shard waits until the release`() throws {
         let node = try LoneNode()
         let before = node.ask(try increment())
         #expect(index(node.responses[before]) != nil)
@@ -45,7 +45,7 @@ import Testing
         #expect(index(node.responses[waiting]) == point.index.next)
     }
 
-    @Test func `a command that was on trial when the hold began waits as well`() throws {
+    @Test func `a command that was on trial when the fence began also waits`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         let tried = node.ask(try increment(.afterLoss, key: "k"))
@@ -59,7 +59,7 @@ import Testing
         #expect(try #require(index(node.responses[tried])) > point.index)
     }
 
-    @Test func `a command that would be tried while the shard is held is tried after it`() throws {
+    @Test func `a trial that is due while the shard is fenced runs after the release`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         let point: FencePoint = try node.document(node.ask(hold(7)))
@@ -71,7 +71,7 @@ import Testing
         #expect(try #require(index(node.responses[tried])) > point.index)
     }
 
-    @Test func `a hold ends by itself, and then it cannot be released`() throws {
+    @Test func `a fence times out, and then cannot be released`() throws {
         let node = try LoneNode()
         let point: FencePoint = try node.document(node.ask(hold(7, 200)))
         let waiting = node.ask(try increment())
@@ -84,7 +84,7 @@ import Testing
         #expect(failure.failure.code == Failure.Code("cut-broken"))
     }
 
-    @Test func `one cut at a time`() throws {
+    @Test func `a shard accepts only one fence at a time`() throws {
         let node = try LoneNode()
         let point: FencePoint = try node.document(node.ask(hold(7)))
         let other = node.ask(hold(8))

@@ -65,7 +65,7 @@ import Testing
 
     private func isCommitted(_ response: Response?) -> Bool { if case .committed? = response { true } else { false } }
 
-    @Test func `the answers to a frame full of questions come in frames that a client takes`() throws {
+    @Test func `the answers to a full frame of requests are split into frames within the client's limit`() throws {
         let node = try LoneNode()
         let count = 90_000
         let questions = [UInt8](frame([query("x", .local)]))
@@ -89,7 +89,7 @@ import Testing
         #expect(node.engine.admission.count == 0 && node.engine.admission.bytes == 0)
     }
 
-    @Test func `past the bound of one turn's answers readers are told to come again, and what was committed is told`()
+    @Test func `past one turn's limit of answers, reads must retry, and committed commands are still answered`()
         throws
     {
         var settings = EngineSettings()
@@ -104,7 +104,7 @@ import Testing
         #expect(answers.contains { isOverloaded($0.value) })
     }
 
-    @Test func `no more requests wait than the bound says`() throws {
+    @Test func `the number of waiting requests is bounded`() throws {
         var settings = EngineSettings()
         settings.pendingRequestsMax = 20
         let node = try LoneNode(settings: settings)
@@ -115,7 +115,7 @@ import Testing
         #expect(node.engine.admission.count == 20)
     }
 
-    @Test func `no more bytes wait than the bound says, and there is room again after the answers`() throws {
+    @Test func `the bytes of waiting requests are bounded, and answers free them`() throws {
         var settings = EngineSettings()
         settings.pendingBytesMax = 1_000
         let node = try LoneNode(settings: settings)
@@ -133,7 +133,7 @@ import Testing
         #expect(isCommitted(node.responses[after]))
     }
 
-    @Test func `answers that wait to be shown take room as well`() throws {
+    @Test func `queries that wait for their confirmation count towards the byte bound`() throws {
         var settings = EngineSettings()
         settings.pendingBytesMax = 100
         let node = try LoneNode(settings: settings)
@@ -145,7 +145,7 @@ import Testing
         #expect(node.engine.admission.bytes == 0)
     }
 
-    @Test func `a shard that nobody serves leaves room for the others`() throws {
+    @Test func `a shard without an owner leaves room for the others`() throws {
         var settings = EngineSettings()
         settings.waitingRequestsMax = 5
         let node = try LoneNode(settings: settings)
@@ -161,7 +161,7 @@ import Testing
         #expect(more.count { other.responses[$0] == nil } == 3)
     }
 
-    @Test func `a node that has no time for new requests goes on with old ones, and refuses what has waited too long`()
+    @Test func `an overloaded node finishes old requests, and refuses new ones that have waited too long`()
         throws
     {
         let node = try LoneNode()
@@ -185,7 +185,7 @@ import Testing
         #expect(!node.engine.hasBacklog && node.engine.accountProblem == nil)
     }
 
-    @Test func `callers who are refused are told to come again as fast as there is time for them`() throws {
+    @Test func `refused callers get retry times that match the node's capacity`() throws {
         let node = try LoneNode()
         node.engine.isTurnOver = { true }
         let tokens = (0..<300).map { _ in node.ask(command()) }
@@ -205,7 +205,7 @@ import Testing
         #expect((2_400...2_700).contains(pauses.last ?? 0))
     }
 
-    @Test func `indexes and terms that no log has are refused`() throws {
+    @Test func `impossible indexes and terms are refused`() throws {
         for message in [
             Message.appendResponse(AppendResponse(term: Term(.max), result: .matching(LogIndex(1)), round: 1)),
             .appendResponse(AppendResponse(term: Term(1), result: .matching(LogIndex(.max)), round: 1)),
@@ -223,7 +223,7 @@ import Testing
         }
     }
 
-    @Test func `another node's word on what was passed on to a third is not taken`() throws {
+    @Test func `a reply to a forwarded request is accepted only from the node that it was sent to`() throws {
         let node = try LoneNode()
         let id = node.engine.forwarded.add(
             Forwarded(

@@ -16,7 +16,7 @@ import Testing
             caller: caller)
     }
 
-    @Test func `a client is who its certificate says, whatever it says itself`() throws {
+    @Test func `a client is identified by its certificate, not by what it claims`() throws {
         let node = try LoneNode()
         let clients = [ClientID(1): "alice", ClientID(2): nil]
         for (client, name) in clients.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func `who asks goes with a command to another node, with and without a revision`() throws {
+    @Test func `a forwarded command keeps its caller, with and without an expected revision`() throws {
         for command in [
             command(by: "alice"), command(by: "alice", at: .max), command(by: nil), command(by: nil, at: 3),
         ] {
@@ -59,7 +59,9 @@ import Testing
         mutating func apply(_: Event) {}
     }
 
-    @Test func `a kind that the program is about to register is asked for again, another one is unknown`() throws {
+    @Test func `a request for a kind that is about to be registered can be retried, and other kinds are unknown`()
+        throws
+    {
         let node = try LoneNode()
         node.turn { $0.register(KindRuntime(Note.self)) }
         let cases: [(String, RequestFailure.Outcome, Failure.Code)] = [

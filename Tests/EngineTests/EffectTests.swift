@@ -68,7 +68,7 @@ import Testing
 
     // MARK: Keys
 
-    @Test func `the first effects of two new clusters have different keys, which begin as the outbox shows them`()
+    @Test func `effect keys differ between two new clusters, and begin with what the outbox shows`()
         throws
     {
         let keys = try (UInt64(1)...2).map { seed in
@@ -108,7 +108,7 @@ import Testing
 
     // MARK: Attempts
 
-    @Test func `while the other side is away for an hour an effect is tried ever more rarely, and is done soon after`()
+    @Test func `an effect backs off while its receiver is down for an hour, and is done soon after its return`()
         throws
     {
         let node = try node()
@@ -128,7 +128,7 @@ import Testing
         try node.pass(.seconds(5)) { node.effects.last?.work == 2 }
     }
 
-    @Test func `a time that the other side has given is kept each time`() throws {
+    @Test func `a retry time that the receiver gives is respected each time`() throws {
         let node = try node()
         let run = try sell(node)
         for seconds: Int64 in [2, 2, 2, 600, 2] {
@@ -137,7 +137,7 @@ import Testing
         }
     }
 
-    @Test func `what is given up waits for a person, who has it tried again`() throws {
+    @Test func `an effect that is given up is parked until an operator retries it`() throws {
         let node = try node()
         let run = try sell(node)
         end(run, .givenUp("gone"), on: node)
@@ -153,7 +153,7 @@ import Testing
         #expect(node.effects.last?.key == run.key)
     }
 
-    @Test func `an entity that asked to be told is told, once, however often a handler says that it is done`() throws {
+    @Test func `an entity gets one follow-up, however often the handler reports success`() throws {
         let node = try node()
         let run = try sell(node, isTold: true)
         // It has taken too long, is tried again, and then both attempts come to their end.

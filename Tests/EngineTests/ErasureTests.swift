@@ -102,7 +102,7 @@ import Testing
         #expect(try answer(.shard(request)) == first)
     }
 
-    @Test func `a node is clean only once its files are`() throws {
+    @Test func `a node reports an erasure as clean only once its files are wiped`() throws {
         var blocked = WipeState()
         (blocked.isPending, blocked.isBlocked) = (true, true)
         cluster.engines[1].wipeReported(blocked)

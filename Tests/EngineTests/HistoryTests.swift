@@ -8,7 +8,7 @@ import Testing
 @Suite struct HistoryTests {
     @Test
     func
-        `a question for events of a replica that is given up is answered at once, and what is read later is not its answer`()
+        `a read of events is answered at once if its replica is removed, and the late result is ignored`()
     {
         let engine = Engine(
             recovery: Recovery(
@@ -30,7 +30,7 @@ import Testing
         #expect(outputs.readsAbandoned == [tokens[0], tokens[2]])
     }
 
-    @Test func `a read ends when its client is gone, and when its time is over`() throws {
+    @Test func `a read ends when its client disconnects, and when it times out`() throws {
         let node = try LoneNode()
         var writer = ByteWriter()
         writer.write(UInt64(1))

@@ -26,7 +26,7 @@ import Testing
         return engine
     }
 
-    @Test func `a joining node does not let go of members that the directory's first entries do not know yet`() throws {
+    @Test func `a joining node keeps connections to members that its early directory entries lack`() throws {
         let engine = try joiner()
         var directory = DirectoryState()
         let found = DirectoryCommand.found(
@@ -74,7 +74,7 @@ import Testing
         #expect(engine.addressBook.addresses.map(\.address) == ["a:1", "f:5"])
     }
 
-    @Test func `a member that was removed is let go`() throws {
+    @Test func `a removed member is disconnected`() throws {
         let engine = try joiner()
         var directory = DirectoryState()
         let found = DirectoryCommand.found(

@@ -131,7 +131,7 @@ import Testing
         #expect(parts.map(\.keys.count) == [1, 0, 0] && parts.allSatisfy(\.ordersKeys))
     }
 
-    @Test func `a problem comes at half of the bound, and ends on an idle shard once its keys are old`() throws {
+    @Test func `a problem is reported at half of the key limit, and ends once an idle shard's keys are old`() throws {
         var settings = EngineSettings()
         settings.shard.keysMax = 10
         (settings.shard.memory.keysMin, settings.shard.memory.keysPerBucket) = (1, 1)

@@ -128,7 +128,7 @@ import Testing
 
     /// There is room for one entity and one key. The two commands would evict each other's data forever if each only
     /// loaded what it lacks.
-    @Test func `requests that push each other's entities and keys out are answered`() throws {
+    @Test func `requests that evict each other's entities and keys are all answered`() throws {
         var settings = EngineSettings()
         settings.shard.cleanEntitiesMax = 1
         settings.shard.cachedKeysMax = 1

@@ -122,7 +122,7 @@ import Testing
     }
 
     @Test(arguments: [WorkFilter.outbox, .timers(of: "a"), .flow(of: "ä", LogIndex(7))])
-    func `a filter reaches only nodes that know it`(filter: WorkFilter) throws {
+    func `a work filter is sent only to nodes that support it`(filter: WorkFilter) throws {
         let plain = ShardQuestion(kind: "relay", shard: 0, topic: .work(after: 3, isParkedOnly: false))
         let question = ShardQuestion(
             kind: "relay", shard: 0, .read(.work(after: 3, isParkedOnly: false, filter: filter)))

@@ -41,7 +41,7 @@ import Testing
         #expect(node.engine.directory?.acts == [] && node.engine.directory?.members[0].zone == nil)
     }
 
-    @Test func `many erasures push out only each other`() throws {
+    @Test func `many erasures do not push other acts out of the log`() throws {
         var state = DirectoryState()
         for number in 0..<DirectoryState.actsMax + 5 {
             state.apply(.acted(act: OperatorAct(action: number == 0 ? "remove" : "erase", subject: "\(number)")))

@@ -41,7 +41,7 @@ import Testing
         #expect(lists == [[], [], [], [], [away("gone", since: 3_000)], []])
     }
 
-    @Test mutating func `reports merge into the coordinator's words and the earliest time, and expire`() throws {
+    @Test mutating func `merged reports keep the coordinator's text and the earliest time, and expire`() throws {
         _ = shown([away("mine")], at: 0)
         list.heard([away("theirs", since: 2_000)], from: NodeID(2), now: Instant.zero + .seconds(5))
         let (merged, expired) = (shown([away("mine")], at: 6), shown([], at: 11))

@@ -143,7 +143,7 @@ import Testing
         #expect(!nodes.isQuarantined)
     }
 
-    @Test func `order does not count among nodes that speak wire version 3`() throws {
+    @Test func `element order is ignored among nodes that speak wire version 3`() throws {
         let nodes = try Nodes(KindRuntime(List.self), version: FormatVersion.third)
         try nodes.reorder()
         try nodes.awaitComparison()

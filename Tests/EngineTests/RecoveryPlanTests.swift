@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func `a node that only another node hears is not lost`() throws {
+    @Test func `a node that any survivor can reach does not count as lost`() throws {
         var surveys = try [survey(1), survey(2)]
         surveys[1].peers = [Survey.Reachability(node: nodes[3], address: "a:1", isInReach: true)]
         #expect(throws: RecoveryRefusal.running(nodes[3], reachedBy: nodes[1])) {
@@ -180,7 +180,7 @@ import Testing
         #expect(try plan().record.takeovers.map(\.group) == [.directory, GroupID(1)])
     }
 
-    @Test func `a step that does not fit is refused, and changes nothing`() throws {
+    @Test func `a recovery step that does not fit the plan is refused, and changes nothing`() throws {
         let node = try LoneNode()
         let record = try freeze(node).record
         let changes: [(inout RecoveryRecord) -> Void] = [

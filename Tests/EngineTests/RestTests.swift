@@ -124,7 +124,7 @@ import Testing
         #expect(!engine.isFit(peer))
     }
 
-    @Test func `owners at rest hand over to newer code as soon as a node with it is fit`() throws {
+    @Test func `owners at rest hand over as soon as a node with newer code is ready`() throws {
         let cluster = try cluster()
         let engine = cluster.engines[0]
         func hear(_ message: PeerMessage) throws {
@@ -148,7 +148,7 @@ import Testing
         #expect(owned() == 0)
     }
 
-    @Test func `the sweep finds a replica that nothing woke`() throws {
+    @Test func `the periodic sweep finds a replica that missed its wake-up`() throws {
         let cluster = try cluster()
         for replica in cluster.engines[1].replicas { replica.journaledCommit = .zero }
         try cluster.pass(.seconds(1))

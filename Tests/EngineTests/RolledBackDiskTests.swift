@@ -7,7 +7,7 @@ import Testing
 @testable import HoldfastEngine
 
 @Suite struct RolledBackDiskTests {
-    @Test func `a log that contradicts its leader ends the node with the shard's name and what to do`() throws {
+    @Test func `a log that contradicts its leader stops the node, with the shard's name and advice`() throws {
         let node = try LoneNode()
         let replica = try #require(node.engine.replica(GroupID(1)))
         node.engine.step(replica) { _, outputs in outputs.fault = "the reason" }

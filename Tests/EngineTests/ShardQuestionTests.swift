@@ -21,7 +21,7 @@ import Testing
                 EventSelection(start: .after(LogCursor(index: LogIndex(5), term: Term(3), passed: 2)), limit: 1))),
     ]
 
-    @Test func `are read as they were written, and refused when cut short`() throws {
+    @Test func `shard questions survive a round trip, and are refused when truncated`() throws {
         let selections = [ListResult.revisions, .ranking(order: "n desc"), .aggregate(sum: "a", max: "c")].map {
             EntitySelection([.condition: "1", .select: "n"], as: $0, limit: 9)
         }
@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test func `a page of events is read as it was written, and refused when cut short`() throws {
+    @Test func `a page of events survives a round trip, and is refused when truncated`() throws {
         let cursor = LogCursor(index: LogIndex(5), term: Term(3), passed: 1)
         let event = FeedEvent(
             entity: [97], revision: 4, cursor: cursor, event: Array("{}".utf8), requestKey: nil, caller: "alice",

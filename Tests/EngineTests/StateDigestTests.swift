@@ -29,7 +29,7 @@ import Testing
         #expect(StateDigests.compare([page([("a", 1, one)]), page([("a", 1, other)])]).differing.isEmpty == isSame)
     }
 
-    @Test func `order does not count beside a page of release 0_3`() throws {
+    @Test func `element order is ignored in a comparison with a page of release 0_3`() throws {
         var old = page([("a", 1, "[1,2]"), ("b", 1, "[1,2]")])
         let bytes = old.encoded().count
         old.dropOrder()
@@ -38,7 +38,7 @@ import Testing
         #expect(StateDigests.compare(pages).differing == [Array("b".utf8)])
     }
 
-    @Test func `entities differ whose states of one revision do, as far as all pages go`() throws {
+    @Test func `states are compared at equal revisions, up to the last id that all pages cover`() throws {
         let one = page([("a", 1, "1"), ("b", 2, "2"), ("c", 1, "3")], isLast: false)
         let other = page([("a", 1, "1"), ("b", 2, "9"), ("c", 2, "4"), ("d", 1, "5")])
         let third = page([("a", 1, "1"), ("b", 2, "2"), ("c", 1, "3"), ("d", 1, "6")])

@@ -25,7 +25,7 @@ struct CheckpointScheduleTests {
         checkpoints.isDue(changes, phase: phase, now: at(seconds), EngineSettings())
     }
 
-    @Test mutating func `the interval begins with the first change`() {
+    @Test mutating func `the checkpoint interval begins with the first change`() {
         #expect(!isDue(nil, at: 1_000))
         checkpoints.noteChanges(now: at(10))
         checkpoints.noteChanges(now: at(20))
@@ -232,7 +232,7 @@ struct TrimmingTests {
         return retention.trim(log, settings)?.rawValue
     }
 
-    @Test mutating func `entries go only behind a checkpoint that this node and a majority have`() {
+    @Test mutating func `entries are trimmed only behind a checkpoint that this node and a majority have`() {
         let kept = [[1_000, 0, 0], [1_000, 200, 0], [300, 1_000, 1_000], [1_000, 1_000, 0]].map {
             trim(checkpoints: $0)
         }

@@ -32,7 +32,7 @@ import Testing
         return OpenRequest(request: request, origin: .local(99), hops: 0, arrived: node.engine.now)
     }
 
-    @Test func `a key that was passed on to a process which then ended is tried with care, here or at the next owner`()
+    @Test func `a keyed command that was forwarded to a lost process gets a trial, here or at the next owner`()
         throws
     {
         let node = try LoneNode()
@@ -109,7 +109,7 @@ import Testing
 
     @Test
     func
-        `a query that was passed on to a process which then ended is tried here, and asked of the next owner with that word`()
+        `a query that was forwarded to a lost process gets a trial here, and is marked for the next owner`()
         throws
     {
         let node = try LoneNode()
@@ -130,7 +130,7 @@ import Testing
     }
 
     @Test(arguments: [UInt16(2), 3])
-    func `a peer gets a query marked as asked again after a loss`(version: UInt16) throws {
+    func `a query that is forwarded after a loss is marked as a retry`(version: UInt16) throws {
         let node = try LoneNode()
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: version) }
         node.engine.crashGuard.suspects.insert(.execution(try execution(query())), now: node.engine.now)
@@ -144,7 +144,7 @@ import Testing
     }
 
     @Test(arguments: [ReadConsistency.linearizable, .local])
-    func `a query is refused once two copies have crashed of it, and then for ten minutes without a copy`(
+    func `a query that crashed two trials is refused for ten minutes without another trial`(
         consistency: ReadConsistency
     ) throws {
         let node = try LoneNode()
@@ -164,7 +164,7 @@ import Testing
         #expect(!isFatal(node.responses[later]))
     }
 
-    @Test func `without proof nothing is condemned, and nothing suspect is executed`() throws {
+    @Test func `an inconclusive trial neither blames nor executes a request`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         let token = node.ask(query("balance", .afterLoss))
@@ -180,7 +180,7 @@ import Testing
         }
     }
 
-    @Test func `what is innocent does not wait for the trial of what never returns`() throws {
+    @Test func `a harmless request does not wait for the trial of one that never returns`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         let loop = node.ask(query("loop", .afterLoss))
@@ -196,7 +196,7 @@ import Testing
         #expect(isFatal(node.responses[loop]))
     }
 
-    @Test func `a crash among many ends the trial of that one alone, and the others are executed`() throws {
+    @Test func `a crash in a batch of trials affects only its own request, and the others are executed`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         node.engine.crashGuard.suspects.insert(.request(.key(Array("first".utf8))), now: node.engine.now)
@@ -214,7 +214,7 @@ import Testing
         #expect(tokens.allSatisfy { node.responses[$0] != nil && !isFatal(node.responses[$0]) })
     }
 
-    @Test func `what a peer's last process was at is tried here, no matter who asks`() throws {
+    @Test func `the request that a peer's last process was executing gets a trial, from any caller`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
@@ -225,7 +225,7 @@ import Testing
         #expect(node.onTrial == 1)
     }
 
-    @Test func `a local read is tried once while a process is lost, until it is back and says what it was at`() throws {
+    @Test func `a local read gets one trial while a lost peer has not reported its last execution`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
@@ -248,7 +248,7 @@ import Testing
 
     @Test(arguments: [UInt64(1), 2])
     func
-        `a node that is back is feared until its new process has said what the last one was at, however many streams it opens`(
+        `trials continue until a restarted peer reports its last execution, however often it connects`(
             start: UInt64
         ) throws
     {
@@ -261,7 +261,7 @@ import Testing
         #expect(node.onTrial == (start == 1 ? nil : 1))
     }
 
-    @Test func `a process that said goodbye leaves no suspicion behind`() throws {
+    @Test func `a process that stopped cleanly causes no trials`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
@@ -273,7 +273,7 @@ import Testing
         #expect(node.onTrial == nil)
     }
 
-    @Test func `where no copy can be made, what a process is known to have crashed of is not executed`() throws {
+    @Test func `without forking, a request that is known to have crashed a process is not executed`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
         node.engine.crashGuard.suspects.insert(.execution(try execution(query())), now: node.engine.now)

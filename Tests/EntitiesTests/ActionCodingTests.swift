@@ -44,7 +44,9 @@ import Testing
         ],
     ]
 
-    @Test(arguments: lists) func `a list is written as Codable writes it and read as it was`(_ list: [Action]) throws {
+    @Test(arguments: lists) func `a list of actions is encoded as by Codable, and survives a round trip`(
+        _ list: [Action]
+    ) throws {
         let bytes = try Action.json(of: list)
         #expect(try bytes == JSON.encode(list))
         #expect(try Action.list(from: bytes) == list)
@@ -52,7 +54,7 @@ import Testing
     }
 
     /// A replica that could not read a committed entry would have to stop.
-    @Test func `what is nested too deeply to be read again is not written`() {
+    @Test func `an action that is nested too deeply to be decoded is not encoded`() {
         for action in [
             Self.tell(Self.nested(62)), Self.tell(Self.shallow, replied: Self.nested(61)),
             Self.tell(Self.shallow, refused: Self.nested(64)),
@@ -66,7 +68,7 @@ import Testing
         #"[{"done":3}]"#, #"[{"unknown":1}]"#,
         #"[{"done":[1]}"#, #"[{"done":[1],"drop":2}]"#,
     ])
-    func `what is no list of actions is an error`(_ text: String) {
+    func `JSON that is not a list of actions is an error`(_ text: String) {
         #expect(throws: JSONError.self) { try Action.list(from: Array(text.utf8)) }
     }
 }

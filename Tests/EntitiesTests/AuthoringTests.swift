@@ -45,7 +45,7 @@ private struct Door: Entity {
 struct AuthoringTests {
     private static let shard = ShardID(kind: "door", number: 2)
 
-    @Test("reply and refusal follow from decide")
+    @Test("the types of reply and refusal are inferred from decide")
     func inference() throws {
         #expect(Door.Open.Refusal.self == Door.AlreadyOpen.self)
         #expect(Door.Open.Reply.self == Done.self)
@@ -96,7 +96,7 @@ struct AuthoringTests {
         #expect(runtime.map(\.name) == ["knock", "ring"])
     }
 
-    @Test("an error can be asked what it is, and carries the request id under which its command can be sent again")
+    @Test("an error has its category, and the request id for a retry")
     func asked() {
         let failure = Failure(.timedOut, "nobody answers")
         let refused = CommandError.refused(Door.AlreadyOpen(since: 3))
@@ -108,7 +108,7 @@ struct AuthoringTests {
         #expect(nothing.sent(under: "r1") == nothing && refused.sent(under: nil) == refused)
     }
 
-    @Test("the other ends of a command come back as what they are")
+    @Test("every other outcome of a command becomes its own error")
     func failures() {
         let failure = Failure(.overloaded, "later", retryAfterMilliseconds: 5)
         #expect(throws: CommandError<Door.AlreadyOpen>.notCommitted(failure)) {
@@ -119,7 +119,7 @@ struct AuthoringTests {
         }
     }
 
-    @Test("a reply that cannot be read does not pass for one that never was; an unreadable refusal keeps its text")
+    @Test("an unreadable reply is not reported as undone; an unreadable refusal keeps its text")
     func unreadable() throws {
         let raw = Receipt(reply: Array("7".utf8), shard: Self.shard, index: LogIndex(9), term: Term(2), revision: 4)
         do {
@@ -152,7 +152,7 @@ struct AuthoringTests {
 
 @Suite("The counter")
 struct CounterTests {
-    @Test("its JSON is what the contract says")
+    @Test("the counter's JSON matches the documented format")
     func json() throws {
         var counter = Counter()
         counter.apply(.incremented(by: 15))

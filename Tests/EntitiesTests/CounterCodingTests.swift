@@ -11,7 +11,7 @@ import Testing
     }
 
     @Test(arguments: [Int64.min, -1, 0, 1, 10, 123_456_789, .max])
-    func `the counter's own JSON is what the compiler's would be`(_ number: Int64) throws {
+    func `the counter's handwritten JSON equals that of Codable`(_ number: Int64) throws {
         var counter = Counter()
         counter.balance = number
         try holdsTogether(counter)
@@ -20,13 +20,13 @@ import Testing
         try holdsTogether(Counter.Balance())
     }
 
-    @Test func `the forms on disk are these`() throws {
+    @Test func `the counter's stored JSON never changes`() throws {
         #expect(try JSONCoder<Counter.Event>().encode(.incremented(by: 5)) == Array(#"{"incremented":{"by":5}}"#.utf8))
         #expect(try JSONCoder<Counter>().encode(Counter()) == Array(#"{"balance":0}"#.utf8))
     }
 
     @Test(arguments: [#"{"by": 7}"#, #"{"by":7,"x":1}"#, #"{"by":-0}"#, #"{"by":7.0}"#, #"{"by":7e1}"#, " {\"by\":7}"])
-    func `what is written otherwise is read as the compiler's code reads it`(_ text: String) throws {
+    func `other spellings are decoded as by Codable`(_ text: String) throws {
         let bytes = Array(text.utf8)
         #expect(try JSONCoder<Counter.Increment>().decode(bytes) == JSON.decode(Counter.Increment.self, from: bytes))
         let event = Array("{\"incremented\":\(text.trimmingPrefix(" "))}".utf8)
@@ -37,7 +37,7 @@ import Testing
         #"{"by":01}"#, #"{"by":}"#, #"{"by":-}"#, #"{"by":-9223372036854775809}"#, #"{"by":"1"}"#, #"{"by":1.5}"#,
         #"{"by":9223372036854775808}"#, "{}", "[]", "1",
     ])
-    func `what is no increment is refused either way with one message`(_ text: String) {
+    func `an invalid increment gets the same error from both decoders`(_ text: String) {
         let bytes = Array(text.utf8)
         let direct = #expect(throws: JSONError.self) { try JSONCoder<Counter.Increment>().decode(bytes) }
         let plain = #expect(throws: JSONError.self) { try JSON.decode(Counter.Increment.self, from: bytes) }

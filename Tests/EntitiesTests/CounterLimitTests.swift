@@ -16,7 +16,7 @@ import Testing
     ]
 
     @Test(arguments: steps)
-    func `a step is refused only if it ends beyond the limit that it moves to`(balance: Int64, by: Int64, sum: Int64?)
+    func `a step is refused only if it crosses the limit in its own direction`(balance: Int64, by: Int64, sum: Int64?)
         throws
     {
         let add = Counter.Add(by: by, min: 0, max: 10)
@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test(arguments: [Counter.Add(by: 1), Counter.Add(by: -1, min: .min, max: .max, expiresIn: 60)])
-    func `add writes what the compiler's code writes`(add: Counter.Add) throws {
+    func `add is encoded as by Codable`(add: Counter.Add) throws {
         let bytes = try JSON.encode(add)
         #expect(try JSONCoder<Counter.Add>().encode(add) == bytes && JSONCoder<Counter.Add>().decode(bytes) == add)
     }
@@ -66,7 +66,7 @@ import Testing
         (#"{"by":1,"min":2,"max":1}"#, "`min`"), (#"{"by":1,"expiresIn":0}"#, "`expiresIn`"),
         (#"{"by":1,"expiresIn":9223372036854775807}"#, "`expiresIn`"), (#"{"by":1,"maximum":1}"#, "`maximum`"),
     ])
-    func `limits that cannot be meant are not read`(text: String, member: String) {
+    func `invalid limits are refused, and the error names the member`(text: String, member: String) {
         let error = #expect(throws: JSONError.self) {
             try JSONCoder<Counter.Add>().decode(Array(text.utf8), isWhole: true)
         }

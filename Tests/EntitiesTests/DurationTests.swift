@@ -2,7 +2,7 @@ import HoldfastEntities
 import Testing
 
 @Suite struct DurationTests {
-    @Test func `minutes and days are seconds, up to the ends of the range`() {
+    @Test func `minutes and days convert to seconds, up to the ends of the range`() {
         #expect(Duration.minutes(15) == .seconds(900) && Duration.days(-2) == .seconds(-172_800))
         #expect(Duration.days(UInt64.max) == .seconds(Int64.max) && Duration.minutes(Int.min) == .seconds(Int64.min))
     }

@@ -14,7 +14,7 @@ struct NamesTests {
     }
 
     @Test(
-        "anything else is a clear error",
+        "an invalid entity id is a clear error",
         arguments: [
             ([], "empty"), ([UInt8](repeating: 0x78, count: 513), "513"), ([0xC3], "UTF-8"),
             ([0xED, 0xA0, 0x80], "UTF-8"),
@@ -37,13 +37,13 @@ struct NamesTests {
         #expect(counts.allSatisfy { (800...1_200).contains($0) })
     }
 
-    @Test("a shard's name reads back", arguments: ["counter/0", "counter/7", "a-b_C9/4095"])
+    @Test("a shard's name survives a round trip", arguments: ["counter/0", "counter/7", "a-b_C9/4095"])
     func shardID(_ text: String) {
         #expect(ShardID(text)?.description == text)
     }
 
     @Test(
-        "what is no shard's name is not read",
+        "an invalid shard name is refused",
         arguments: [
             "", "counter", "/1", "counter/", "counter/-1", "counter/+1", "counter/01", "9x/1", "a/b/1",
             "counter/99999999999999999999",

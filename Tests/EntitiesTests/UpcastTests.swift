@@ -23,7 +23,7 @@ import Testing
             (#"{"viewed":{}}"#, 1, []),
             (#""text""#, 1, [#""text""#]),
         ] as [(String, UInt32, [String])])
-    func `an event is read as the changes since its version have it`(event: String, version: UInt32, expected: [String])
+    func `an event is upcast by every change since its version`(event: String, version: UInt32, expected: [String])
         throws
     {
         #expect(
@@ -39,27 +39,27 @@ import Testing
         #expect(forms == [[#"{"added":{"sku":"a"}}"#], [second], [second], [#"{"put":{"sku":"a","quantity":1}}"#]])
     }
 
-    @Test func `what has a name today may be stored under each that it had, or be a part of what was split`() {
+    @Test func `a current event name maps to all stored names that can become it`() {
         #expect(upcasts.stored(as: ["put"]) == ["put", "itemAdded", "added", "paidAndSent"])
         #expect(upcasts.stored(as: ["viewed"]) == ["viewed", "paidAndSent"])
         let renamed: Upcasts = [.rename("added", to: "put", in: 2)]
         #expect(renamed.stored(as: ["taken"]) == ["taken"])
     }
 
-    @Test func `a change that throws names its event`() throws {
+    @Test func `an upcast that throws names its event`() throws {
         struct Lost: Error {}
         let upcasts: Upcasts = [.change("added", in: 2) { _ in throw Lost() }]
         let error = #expect(throws: JSONError.self) { try upcasts.upcast(Array(#"{"added":{}}"#.utf8), of: 1) }
         #expect(error?.description.contains("“added” in version 2") ?? false)
     }
 
-    @Test func `a change that makes what JSON cannot say is an error, not a null`() throws {
+    @Test func `an upcast whose result has no JSON is an error, not a null`() throws {
         let upcasts: Upcasts = [.change("added", in: 2) { $0["price"] = .number(.nan) }]
         let error = #expect(throws: JSONError.self) { try upcasts.upcast(Array(#"{"added":{}}"#.utf8), of: 1) }
         #expect(error?.code == .notANumber, "\(String(describing: error))")
     }
 
-    @Test(arguments: [#"{"ad\u0064ed":{}}"#, #"{ "added":{}}"#]) func `a name counts however it is written`(
+    @Test(arguments: [#"{"ad\u0064ed":{}}"#, #"{ "added":{}}"#]) func `an event's name matches however it is escaped`(
         event: String
     ) throws {
         let upcasts: Upcasts = [.rename("added", to: "put", in: 2)]
@@ -74,7 +74,7 @@ import Testing
         mutating func apply(_: Event) {}
     }
 
-    @Test func `lists that cannot be meant are refused at the start`() throws {
+    @Test func `invalid lists of upcasts are refused at the start`() throws {
         func flaw(_ version: UInt32, _ upcasts: Upcasts) -> String? {
             (Versioned.version, Versioned.upcasts) = (version, upcasts)
             return Versioned.flawOfKind

@@ -5,7 +5,7 @@ import Testing
 
 /// The cart and the limiter in the simulator. `Tests/EndToEnd` tests the account with real processes.
 @Suite struct FaultTests {
-    @Test func `every simulated fault leaves carts within their bounds`() async throws {
+    @Test func `carts stay within their bounds under every simulated fault`() async throws {
         let workload = Workload<ShoppingCart> { random in
             let article = ["tea", "cup", "spoon"].randomElement(using: &random)!
             let quantity = Int.random(in: 1...300, using: &random)
@@ -22,7 +22,7 @@ import Testing
         #expect(try await workload.simulate(seeds: 1...4).operations > 200)
     }
 
-    @Test func `every simulated fault leaves buckets neither below empty nor above full`() async throws {
+    @Test func `buckets stay between empty and full under every simulated fault`() async throws {
         let workload = Workload<RateLimiter> { random in
             guard Int.random(in: 0..<10, using: &random) == 0 else {
                 return RateLimiter.Take(tokens: .random(in: 1...12, using: &random))

@@ -42,7 +42,7 @@ struct Nightly: Entity {
 }
 
 @Suite struct NightlyTests {
-    @Test func `the books are closed every night, at the hour that was said last`() throws {
+    @Test func `the books are closed every night, at the hour that was set last`() throws {
         let nightly = EntityTester<Nightly>()
         // 24 October 2026, 12:00 in Berlin. The clocks are put back in the night that follows.
         nightly.context.now = Moment(milliseconds: 1_792_836_000_000)
@@ -62,7 +62,7 @@ struct Nightly: Entity {
         #expect(nightly.state.runs == 3)
     }
 
-    @Test func `a night that was missed is made up for, although the program says start with each of its starts`()
+    @Test func `a missed night is made up for, although the program sends start whenever it starts`()
         throws
     {
         let nightly = EntityTester<Nightly>()
@@ -75,7 +75,7 @@ struct Nightly: Entity {
     }
 
     /// The recipe as it runs: a node, and an operator's word.
-    @Test func `in a cluster a timer that an operator took back is set again by start, and a changed hour holds`()
+    @Test func `in a cluster, start sets a cancelled timer again, and a changed hour is kept`()
         async throws
     {
         let folder = NSTemporaryDirectory() + "/holdfast-nightly-\(UUID().uuidString)"

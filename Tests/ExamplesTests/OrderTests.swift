@@ -12,7 +12,7 @@ import Testing
             Order.Place(items: [Order.Item(sku: "tea", quantity: 2, cents: 150)], expiresAfterMilliseconds: 900_000))
     }
 
-    @Test func `an order that nobody pays expires when its time is over`() throws {
+    @Test func `an unpaid order expires at its deadline`() throws {
         order.context.now = Moment(milliseconds: 1_000)
         try place()
         #expect(order.timers == ["expiry": Moment(milliseconds: 901_000)])
@@ -22,7 +22,7 @@ import Testing
         #expect(throws: NothingPending.self) { try order.fire("expiry") }
     }
 
-    @Test func `one that is paid does not, and has a receipt sent`() throws {
+    @Test func `a paid order does not expire, and sends a receipt`() throws {
         try place()
         try order.send(Order.Pay(cents: 300))
         #expect(order.timers.isEmpty)
@@ -32,7 +32,7 @@ import Testing
         #expect(order.effects.isEmpty && order.context.now == Moment(milliseconds: 2_000))
     }
 
-    @Test func `nobody else can have it expire`() throws {
+    @Test func `a client cannot make an order expire`() throws {
         try place()
         #expect(throws: EntityFlaw.self) { try order.send(Order.Expire()) }
     }

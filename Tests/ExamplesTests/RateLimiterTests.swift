@@ -32,7 +32,7 @@ import Testing
         #expect(try send(RateLimiter.Take(tokens: 1), at: .max) == 8)
     }
 
-    @Test func `a time that is earlier refills nothing, and takes nothing back`() throws {
+    @Test func `an earlier time neither adds nor removes tokens`() throws {
         try send(RateLimiter.Take(tokens: 10), at: start)
         #expect(throws: RateLimiter.Denial.limited(retryAfterMilliseconds: 1_000)) {
             try send(RateLimiter.Take(tokens: 1), at: start - 60_000)

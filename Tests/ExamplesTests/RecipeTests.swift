@@ -91,7 +91,7 @@ struct User: Entity {
 }
 
 @Suite struct RecipeTests {
-    @Test func `an address has one owner, and is free again once he has another`() throws {
+    @Test func `an address has one owner, and is free again once the owner changes it`() throws {
         let (ann, bob, address) = (EntityTester<User>(), EntityTester<User>(), EntityTester<Address>())
         (ann.context, bob.context) = (Context(id: "ann"), Context(id: "bob"))
         try ann.send(User.ChangeEmail(address: "Me@Example.org"))

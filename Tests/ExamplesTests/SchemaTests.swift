@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    @Test func `what the examples write is what their schemas say`() throws {
+    @Test func `the examples' JSON matches their schemas`() throws {
         try check([BankAccount.Event.deposited(cents: 5), .sent(cents: 1, to: "bob"), .closed])
         try check([BankAccount.Denial.notPositive, .overdrawn(balance: 3)])
         try check([BankAccount()])
@@ -85,7 +85,7 @@ import Testing
         try check([Done()])
     }
 
-    @Test func `what does not fit is found`() throws {
+    @Test func `JSON that violates a schema is detected`() throws {
         let event = Schema.of(BankAccount.Event.self)
         #expect(event["oneOf"]?.array?.count == 6)
         for text in [
@@ -110,7 +110,7 @@ import Testing
     }
     private struct Free: Codable { var picky: Picky; var number: Int }
 
-    @Test func `types that hold themselves, are checked, or want what cannot be made up`() {
+    @Test func `recursive types get a finite schema, and types that cannot be inspected an open one`() {
         let tree = Schema.of(Tree.self)
         #expect(
             tree["properties"]?["branches"] == ["type": "array", "items": [:]]

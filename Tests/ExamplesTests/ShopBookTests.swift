@@ -33,15 +33,15 @@ import Testing
         ]
     }
 
-    @Test func `a transfer that was taken once passes`() throws { #expect(try problems(transfer) == []) }
+    @Test func `a transfer that was received once passes the check`() throws { #expect(try problems(transfer) == []) }
 
-    @Test func `one that was taken twice does not`() throws {
+    @Test func `a transfer that was received twice fails the check`() throws {
         let found = try problems(transfer + [transfer[2]])
         #expect(found.contains("bob took 5 cents 2 times; they were sent 1 times"))
         #expect(found.contains("deposits minus withdrawals are 9 cents, but the balances add up to 14"))
     }
 
-    @Test func `nor one that is still on its way, or came back although it was taken`() throws {
+    @Test func `a transfer that is still pending, or both received and returned, fails the check`() throws {
         #expect(try problems(Array(transfer.dropLast())).contains("alice still has 5 cents on their way"))
         let returned = record("alice", #"{"returned":{"cents":5}}"#, isOwn: true)
         #expect(

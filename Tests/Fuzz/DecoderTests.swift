@@ -14,12 +14,12 @@ import Testing
     }
 
     @Test(arguments: FuzzTarget.allCases)
-    func `what is valid is read, and comes out again`(target: FuzzTarget) throws {
+    func `valid input survives a round trip`(target: FuzzTarget) throws {
         for seed in target.seeds { #expect(throws: Never.self) { try target.run(seed) } }
     }
 
     @Test(arguments: FuzzTarget.allCases)
-    func `bytes that are cut short, too long or flipped are refused or mean one thing`(target: FuzzTarget) throws {
+    func `truncated, extended or flipped bytes are refused, or decode consistently`(target: FuzzTarget) throws {
         for sample in try corpus(target) {
             check(target, sample)
             // Each attempt at a conversation starts a whole node.
@@ -37,7 +37,7 @@ import Testing
     }
 
     @Test(arguments: FuzzTarget.allCases.filter { ![.json, .note, .positions, .frames, .connection].contains($0) })
-    func `no message that is cut short is taken for one`(target: FuzzTarget) {
+    func `no truncated message is accepted`(target: FuzzTarget) {
         for seed in target.seeds {
             for count in 0..<seed.count {
                 #expect(throws: (any Error).self, "\(count) of \(seed.count) bytes") {

@@ -67,7 +67,7 @@ import Testing
         "/v1/entity/rebuild": .refused, "/v1/kinds/set": .refused,
     ]
 
-    @Test func `every route refuses a limited token what it is not for, or leaves it out`() async throws {
+    @Test func `every route refuses or hides what is outside a limited token's scope`() async throws {
         try await run(["notes": AccessLimits(kinds: ["note"], prefixes: ["mine-"])]) { (ask) async throws in
             for id in ["mine-1", "other-1"] {
                 #expect(try await ask("all", "POST", "/v1/entities/note/\(id)/write", #"{"text":"x"}"#).status == 200)
@@ -119,7 +119,9 @@ import Testing
         }
     }
 
-    @Test func `lists and feeds show a token its own entities, and positions go on behind the others`() async throws {
+    @Test func `lists and feeds show a token only its own entities, and positions advance past the others`()
+        async throws
+    {
         let limits = ["mine": AccessLimits(prefixes: ["mine-"]), "two": AccessLimits(prefixes: ["a-", "b-"])]
         try await run(limits) { (ask) async throws in
             for id in ["mine-1", "other-1", "mine-2", "a-1", "b-1", "other-2"] {
@@ -150,7 +152,7 @@ import Testing
         }
     }
 
-    @Test func `a stream of events is a token's own as well, those to come among them`() async throws {
+    @Test func `an event stream shows a token only its own entities, also for later events`() async throws {
         try await run(["mine": AccessLimits(prefixes: ["mine-"])]) { (ask) async throws in
             func write(_ ids: String...) async throws {
                 for id in ids {
@@ -171,7 +173,7 @@ import Testing
         }
     }
 
-    @Test func `a token for one command sends no other, and reads`() async throws {
+    @Test func `a token for one command can read, but sends no other command`() async throws {
         try await run(["signer": AccessLimits(commands: ["sign"])]) { (ask) async throws in
             #expect(try await ask("signer", "POST", "/v1/entities/note/a/sign", "{}").status == 200)
             #expect(try await ask("signer", "POST", "/v1/entities/note/a/clear", "{}").status == 403)
@@ -182,7 +184,7 @@ import Testing
         }
     }
 
-    @Test func `an entity knows its caller, refuses others, and its events say who it was`() async throws {
+    @Test func `an entity sees its caller, can refuse others, and its events record the caller`() async throws {
         try await run(["bob": AccessLimits()]) { (ask) async throws in
             #expect(try await ask("bob", "POST", "/v1/entities/note/a/sign", "{}").json["reply"]?.string == "bob")
             let other = try await ask("all", "POST", "/v1/entities/note/a/sign", "{}")
@@ -194,7 +196,7 @@ import Testing
         }
     }
 
-    @Test func `a limit that is misspelt makes no token for everything`() throws {
+    @Test func `a misspelt limit never creates an unlimited token`() throws {
         let hash = String(repeating: "0", count: 64)
         func read(_ limits: String) throws -> AccessLimits? {
             try AccessTokens(

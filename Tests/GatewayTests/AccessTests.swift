@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test func `each role may do what it says, and no more`() async throws {
+    @Test func `each role allows its own operations, and no others`() async throws {
         try await run { address, tokens, _ in
             let ready = try await eventually {
                 try await HTTPAnswer.to("GET", "/readyz", at: address)
@@ -83,7 +83,7 @@ import Testing
         "", "Bearer", "Bearer ", "Basic YTpi", "hf_0", "Bearer hf_0", "Bearer \(String(repeating: "x", count: 4_000))",
         "Bearer a b c", "Bearer é",
     ])
-    func `what is no known token is 401, and says so`(_ text: String) async throws {
+    func `a missing or unknown token gets 401 with the reason`(_ text: String) async throws {
         try await run { address, _, _ in
             let answer = try await HTTPAnswer.to(
                 "GET", "/v1/entities/counter/a", ["Authorization: \(text)"], at: address)
@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test func `the scheme is read in any case, and a token not from the address`() async throws {
+    @Test func `the scheme is case-insensitive, and a token in the URL is not accepted`() async throws {
         try await run { address, tokens, _ in
             let token = tokens[.read]!
             let known = try await HTTPAnswer.to(
@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    @Test func `a token that was revoked is refused, and nonsense in the file changes nothing`() throws {
+    @Test func `a revoked token is refused, and a malformed token file changes nothing`() throws {
         let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString).json")
             .path
         defer { try? FileManager.default.removeItem(atPath: file) }
@@ -153,7 +153,7 @@ import Testing
     }
 
     @Test(arguments: ["/v1/entities/counter/a/events", "/v1/events/counter"])
-    func `an open stream ends with its token, and when that is narrowed`(_ path: String) async throws {
+    func `an open stream ends when its token is revoked or narrowed`(_ path: String) async throws {
         try await runWithFile { gateway, address, file in
             var tokens = AccessTokens()
             func write() throws {
@@ -232,7 +232,7 @@ import Testing
         }
     }
 
-    @Test func `a file that is gone is told once, and again after it was there`() throws {
+    @Test func `a missing token file is logged once each time that it disappears`() throws {
         let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: file) }
         let log = InMemoryLogHandler()
@@ -248,7 +248,7 @@ import Testing
         }
     }
 
-    @Test func `a file keeps no token, and one that cannot be used is named`() throws {
+    @Test func `the token file stores no token in clear, and an unusable file is named`() throws {
         var tokens = AccessTokens()
         let made = tokens.create(name: "a", role: .read, created: "")
         let token = try #require(made)

@@ -7,7 +7,7 @@ import Testing
 @Suite(.timeLimit(.minutes(2))) struct BadRequestTests {
     private static let path = "/v1/entities/counter/alice/increment"
 
-    @Test func `each kind of malformed request has its status and its words`() async throws {
+    @Test func `each kind of malformed request has its status and its message`() async throws {
         try await GatewayStage.runNode(change: { $0.bodyBytesMax = 2_000 }) { address in
             let cases: [(String, String, [String], String?, Int, String)] = [
                 ("POST", Self.path, [], "{", 400, "malformed"),
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func `a 405 says which methods there are`() async throws {
+    @Test func `a 405 lists the allowed methods`() async throws {
         try await GatewayStage.runNode { address in
             let command = try await HTTPAnswer.to("PUT", Self.path, body: "{}", at: address)
             #expect(command.fields["allow"] == "POST")
@@ -81,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func `a body that is no JSON by its own word is a 415`() async throws {
+    @Test func `a body whose content type is not JSON gets 415`() async throws {
         try await GatewayStage.runNode { address in
             let types = [
                 "Content-Type: text/plain", "Content-Type: application/x-www-form-urlencoded",
@@ -117,7 +117,7 @@ import Testing
         }
     }
 
-    @Test func `a page of a site that was named may do what its token may`() async throws {
+    @Test func `a page of an allowed origin may do what its token allows`() async throws {
         let site = "https://shop.example"
         try await GatewayStage.runNode(change: { $0.origins = [site] }) { address in
             let command = try await HTTPAnswer.to(
@@ -148,7 +148,7 @@ import Testing
         }
     }
 
-    @Test func `a page that leads its own name to this machine gets nothing`() async throws {
+    @Test func `a request through DNS rebinding is refused`() async throws {
         @Sendable func ask(_ host: String, at address: String) async throws -> HTTPAnswer {
             try await HTTPAnswer.to(
                 Array("GET /v1/cluster HTTP/1.1\r\nHost: \(host)\r\nConnection: close\r\n\r\n".utf8), at: address)
@@ -168,7 +168,7 @@ import Testing
         }
     }
 
-    @Test func `a body too large is refused before it has come, whether or not its length is told`() async throws {
+    @Test func `an oversized body is refused before it has arrived, with or without a Content-Length`() async throws {
         try await GatewayStage.runNode { address in
             let head = "POST \(Self.path) HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
             let told = try await HTTPAnswer.to(
@@ -182,7 +182,7 @@ import Testing
         }
     }
 
-    @Test func `what is no HTTP is told so, and the connection closed`() async throws {
+    @Test func `input that is not HTTP gets an error, and the connection is closed`() async throws {
         try await GatewayStage.runNode { address in
             let requests: [(String, Int)] = [
                 ("hello\r\n\r\n", 400),
@@ -203,7 +203,7 @@ import Testing
         }
     }
 
-    @Test func `a connection on which nothing comes is closed`() async throws {
+    @Test func `a silent connection is closed`() async throws {
         try await GatewayStage.runNode(change: {
             ($0.idleTimeout, $0.pauseTimeout) = (.milliseconds(50), .milliseconds(50))
         }) { address in

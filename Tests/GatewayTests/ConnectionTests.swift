@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `a body in pieces is one body, and is asked for if the client waits for that`() async throws {
+    @Test func `a body in pieces is joined, and Expect: 100-continue is answered`() async throws {
         try await GatewayStage.runNode { address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(Self.head + "Expect: 100-continue\r\nContent-Length: 9\r\n\r\n")
@@ -59,8 +59,7 @@ import Testing
         }
     }
 
-    @Test func `what needs no body is answered before it comes, and the body is not taken for a request`() async throws
-    {
+    @Test func `an answer that needs no body is sent early, and the body is not parsed as a request`() async throws {
         try await GatewayStage.run(backend) { address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send("POST /nowhere HTTP/1.1\r\nHost: a\r\nContent-Length: 22\r\n\r\n")
@@ -72,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func `a body that does not come is told so in the end`() async throws {
+    @Test func `a body that never arrives times out with an error`() async throws {
         try await GatewayStage.run(backend, change: { $0.pauseTimeout = .milliseconds(50) }) { address in
             let answer = try await HTTPAnswer.to(Array((Self.head + "Content-Length: 9\r\n\r\n{").utf8), at: address)
             #expect(
@@ -81,7 +80,7 @@ import Testing
         }
     }
 
-    @Test func `a connection lasts as its client wants it to`() async throws {
+    @Test func `a connection stays open or closes as the client asks`() async throws {
         try await GatewayStage.run(backend) { address in
             for (version, field, isLast) in [
                 ("1.1", "", false), ("1.1", "Connection: close\r\n", true), ("1.0", "", true),
@@ -102,7 +101,7 @@ import Testing
         }
     }
 
-    @Test func `a client that has said all is answered all`() async throws {
+    @Test func `a client that closes its sending side still gets every answer`() async throws {
         // The answers wait for the end of the input, or the gateway could not know which is the last.
         let (sending, sent) = AsyncStream<Void>.makeStream()
         let backend = ScriptedBackend { [answer = backend.answer] request in
@@ -134,7 +133,7 @@ import Testing
         }
     }
 
-    @Test func `HEAD is answered without a body, that of an event stream as well`() async throws {
+    @Test func `HEAD is answered without a body, also for an event stream`() async throws {
         try await GatewayStage.runNode { address in
             try await HTTPConnection.with(address) { reader, writer in
                 let paths = ["/healthz", "/v1/entities/counter/alice/events"]
@@ -154,7 +153,7 @@ import Testing
         }
     }
 
-    @Test func `what is no HTTP behind a request is told after the request is answered`() async throws {
+    @Test func `invalid input after a request gets its error after that request's answer`() async throws {
         try await GatewayStage.run(backend) { address in
             let answer = try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send("GET /healthz HTTP/1.1\r\nHost: a\r\n\r\nnonsense\r\n\r\n")

@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test func `what the entity refuses is a 422 with its refusal`() async throws {
+    @Test func `an entity's refusal is a 422 with the refusal`() async throws {
         try await GatewayStage.runNode { address in
             _ = try await increment("max", #"{"by": 9223372036854775807}"#, at: address)
             let refused = try await increment("max", #"{"by": 1}"#, ["Idempotency-Key: k-7"], at: address)
@@ -64,7 +64,7 @@ import Testing
         }
     }
 
-    @Test func `an entity that nobody has touched has its first state`() async throws {
+    @Test func `an untouched entity has its initial state`() async throws {
         try await GatewayStage.runNode { address in
             for suffix in ["", "?consistency=local", "?revision=0"] {
                 let state = try await HTTPAnswer.to("GET", "/v1/entities/counter/nobody\(suffix)", at: address)
@@ -76,7 +76,7 @@ import Testing
         }
     }
 
-    @Test func `the state as it was at every revision`() async throws {
+    @Test func `the state can be read at every revision`() async throws {
         try await GatewayStage.runNode { address in
             for by in 1...5 { _ = try await increment("bob", "{\"by\": \(by)}", at: address) }
             for (revision, balance) in [(0, 0), (1, 1), (2, 3), (3, 6), (4, 10), (5, 15)] {
@@ -89,7 +89,7 @@ import Testing
         }
     }
 
-    @Test func `events are there at once, oldest first, in pages`() async throws {
+    @Test func `events are readable at once, oldest first, in pages`() async throws {
         try await GatewayStage.runNode { address in
             for by in 1...5 {
                 _ = try await increment("carol", "{\"by\": \(by)}", ["Idempotency-Key: k\(by)"], at: address)

@@ -22,7 +22,8 @@ import Testing
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    @Test func `commands, states and errors are what the node's own port gives`() async throws {
+    @Test func `routes for another server answer commands, reads and errors as the node's own port does`() async throws
+    {
         try await GatewayStage.runNodeAlone { node in
             let routes = try EntityRoutes(node: node)
             let path = "/v1/entities/counter/a"

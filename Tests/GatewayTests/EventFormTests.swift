@@ -79,7 +79,7 @@ import Testing
         answer.json["events"]?.array?.map { $0["type"]?.string ?? "?" } ?? []
     }
 
-    @Test func `a program asks for events by its own names, and has those that are stored under others`() async throws {
+    @Test func `a filter by current event names also finds events stored under older names`() async throws {
         try await run { node, _ in
             let orders = try await node.entities(New.self)
             let wanted: [([String], [New.Event])] = [
@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    @Test func `a feed over HTTP has today's names, whatever its pages hold`() async throws {
+    @Test func `a feed over HTTP uses current event names, whatever is stored`() async throws {
         try await run { _, address in
             for (query, expected) in [
                 ("type=itemAdded", ["itemAdded", "itemAdded", "itemAdded"]), ("type=sent", ["sent"]),
@@ -128,7 +128,7 @@ import Testing
         }
     }
 
-    @Test func `an entity's events have today's names, and what says nothing any more is no gap`() async throws {
+    @Test func `an entity's events use current names, and dropped events are not reported as a gap`() async throws {
         try await run { _, address in
             let path = "/v1/entities/order/a/events"
             let all = try await HTTPAnswer.to("GET", path, at: address)

@@ -23,7 +23,7 @@ import Testing
             .filter { $0.hasPrefix("id: ") }.compactMap { Int($0.dropFirst(4)) }
     }
 
-    @Test func `the stream has what was there and goes on as it happens`() async throws {
+    @Test func `a stream sends past events, and then new ones as they happen`() async throws {
         try await GatewayStage.runNode { address in
             for _ in 0..<3 { try await Self.increment("alice", at: address) }
             try await HTTPConnection.with(address) { reader, writer in
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func `the node tells of a commit by itself, of no other entity, and no more once the watch has ended`()
+    @Test func `the node notifies a watcher of its own entity's commits, until the watch ends`()
         async throws
     {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
@@ -64,7 +64,7 @@ import Testing
         #expect(heard == ["a", "b", "a", "b"])
     }
 
-    @Test func `it resumes after Last-Event-ID, which counts for more than after`() async throws {
+    @Test func `a stream resumes after Last-Event-ID, which overrides the parameter after`() async throws {
         try await GatewayStage.runNode { address in
             for _ in 0..<5 { try await Self.increment("bob", at: address) }
             try await HTTPConnection.with(address) { reader, writer in
@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test func `an entity that nobody has touched has a stream, too`() async throws {
+    @Test func `an untouched entity can be streamed`() async throws {
         try await GatewayStage.runNode { address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(Self.request("later"))
@@ -102,7 +102,7 @@ import Testing
         }
     }
 
-    @Test func `a stream says that it is there while only others have events`() async throws {
+    @Test func `a filtered stream sends heartbeats while only other events happen`() async throws {
         try await GatewayStage.runNode(change: { $0.heartbeatSeconds = 1 }) { address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(
@@ -124,7 +124,7 @@ import Testing
         }
     }
 
-    @Test func `more streams than may be are refused`() async throws {
+    @Test func `streams beyond the limit are refused`() async throws {
         try await GatewayStage.runNode(change: { $0.streamsMax = 1 }) { address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(Self.request("alice"))

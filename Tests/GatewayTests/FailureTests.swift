@@ -26,7 +26,7 @@ import Testing
         func set(_ new: HTTPAnswer) { answer = new }
     }
 
-    @Test func `not committed is a 503 that says when to come again`() async throws {
+    @Test func `not committed is a 503 with Retry-After`() async throws {
         let soon = try await answer(
             .failed(RequestFailure(.notCommitted, .overloaded, "too much", retryAfterMilliseconds: 100)))
         #expect(soon.status == 503 && soon.errorCode == "overloaded" && soon.fields["retry-after"] == "1", "\(soon)")
@@ -37,7 +37,7 @@ import Testing
         #expect(unsaid.status == 503 && unsaid.fields["retry-after"] == "1", "\(unsaid)")
     }
 
-    @Test func `outcome unknown is a 504 under the caller's key`() async throws {
+    @Test func `an unknown outcome is a 504 with the caller's key`() async throws {
         let keyed = try await answer(
             .failed(RequestFailure(.unknown, .timedOut, "no answer")), ["Idempotency-Key: mine"])
         #expect(keyed.status == 504 && keyed.errorCode == "outcome-unknown", "\(keyed)")
@@ -47,7 +47,7 @@ import Testing
         #expect(bare.status == 504 && bare.message.contains("Idempotency-Key"), "\(bare)")
     }
 
-    @Test func `a question without an answer is a 503, whatever the node calls it`() async throws {
+    @Test func `an unanswered read is a 503, whatever outcome the node reports`() async throws {
         let unknown = try await answer(
             .failed(RequestFailure(.unknown, .timedOut, "late")), method: "GET", path: "/v1/entities/counter/alice")
         #expect(unknown.status == 503, "\(unknown)")
@@ -56,14 +56,14 @@ import Testing
         #expect(cluster.status == 503, "\(cluster)")
     }
 
-    @Test func `a node that answers something else is a 500`() async throws {
+    @Test func `an unexpected response from the node is a 500`() async throws {
         let odd = try await answer(.document([]), method: "GET", path: "/v1/entities/counter/alice")
         #expect(odd.status == 500 && odd.errorCode == "unreadable-reply", "\(odd)")
         let events = try await answer(.document([0x7B]), method: "GET", path: "/v1/entities/counter/alice/events")
         #expect(events.status == 500, "\(events)")
     }
 
-    @Test func `a node whose loop stands still is not alive, and nothing waits for it`() async throws {
+    @Test func `a node with a stalled loop fails the liveness probe at once`() async throws {
         let backend = ScriptedBackend(isAlive: false) { _ in
             try? await Task.sleep(for: .seconds(3_600))
             return .document([])
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    @Test func `ready says why not; alive is apart`() async throws {
+    @Test func `the readiness probe gives its reasons, and does not affect the liveness probe`() async throws {
         try await GatewayStage.run(ScriptedBackend(reasons: ["the disk is full"]) { _ in .document([]) }) { address in
             let ready = try await HTTPAnswer.to("GET", "/readyz", at: address)
             #expect(ready.status == 503 && ready.json["reasons"]?[0]?.string == "the disk is full", "\(ready)")
@@ -95,7 +95,7 @@ import Testing
         }
     }
 
-    @Test func `a page of a named site can read every refusal, also of what did not come whole`() async throws {
+    @Test func `a page of an allowed origin can read every error, also for incomplete requests`() async throws {
         let (gate, opening) = AsyncStream.makeStream(of: Void.self)
         let (arrivals, arrival) = AsyncStream.makeStream(of: Void.self)
         let backend = ScriptedBackend { _ in
@@ -137,7 +137,7 @@ import Testing
         }
     }
 
-    @Test func `more requests at once than may be are refused at once`() async throws {
+    @Test func `concurrent requests beyond the limit are refused at once`() async throws {
         let (gate, opening) = AsyncStream.makeStream(of: Void.self)
         let (arrivals, arrival) = AsyncStream.makeStream(of: Void.self)
         let backend = ScriptedBackend { _ in

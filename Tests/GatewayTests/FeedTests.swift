@@ -26,7 +26,7 @@ import Testing
         answer.json["events"]?.array?.compactMap { $0["requestID"]?.string } ?? []
     }
 
-    @Test func `every event is there once, those of an entity in order, in pages of any size`() async throws {
+    @Test func `a feed has every event once, in order for each entity, with any page size`() async throws {
         try await GatewayStage.runNode { address in
             try await fill(0..<30, at: address)
             for limit in [1, 4, 100] {
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `a reader goes on from its position, and now means now`() async throws {
+    @Test func `a reader continues from its position, and now skips all earlier events`() async throws {
         try await GatewayStage.runNode { address in
             try await fill(0..<5, at: address)
             let now = try await feed("?after=now", at: address)
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func `what is no position of this history is told apart`() async throws {
+    @Test func `a position that is invalid or of another history gets its own error`() async throws {
         try await GatewayStage.runNode { address in
             try await fill(0..<3, at: address)
             let position = try #require(try await feed(at: address).json["position"]?.string)
@@ -100,7 +100,7 @@ import Testing
         }
     }
 
-    @Test func `as a stream it goes on, and resumes behind the last event's id`() async throws {
+    @Test func `a feed can be streamed, and resumes after the last event's id`() async throws {
         try await GatewayStage.runNode { address in
             try await fill(0..<3, at: address)
             func stream(_ fields: String, until count: Int) async throws -> String {

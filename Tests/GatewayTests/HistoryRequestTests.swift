@@ -9,7 +9,7 @@ import Testing
         EntityHistory(
             kind: "counter", entity: Array("é".utf8), after: .max, from: LogIndex(7), limit: 9, consistency: .local))
 
-    @Test func `it is read as it was written, and no part of it is read as anything`() throws {
+    @Test func `a history request survives a round trip, and is refused when truncated`() throws {
         var writer = ByteWriter(reserving: 0)
         writer.write(request)
         var reader = ByteReader(writer.bytes)

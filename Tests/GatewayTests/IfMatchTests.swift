@@ -10,7 +10,7 @@ import Testing
             "POST", "/v1/entities/counter/alice/increment", fields, body: "{\"by\": \(by)}", at: address)
     }
 
-    @Test func `a command takes effect at its revision alone`() async throws {
+    @Test func `a command takes effect only at the expected revision`() async throws {
         try await GatewayStage.runNode { address in
             let untouched = try await HTTPAnswer.to("GET", "/v1/entities/counter/alice", at: address)
             #expect(untouched.fields["etag"] == "\"0\"", "\(untouched)")
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func `a state is sent if it is the wanted one, and if it is not known yet`() async throws {
+    @Test func `reads of a state honour If-Match and If-None-Match`() async throws {
         try await GatewayStage.runNode { address in
             func state(_ field: String) async throws -> HTTPAnswer {
                 try await HTTPAnswer.to("GET", "/v1/entities/counter/alice", [field], at: address)
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test func `a command may be for an untouched entity alone`() async throws {
+    @Test func `a command can require an untouched entity`() async throws {
         try await GatewayStage.runNode { address in
             for (field, status) in [("*", 200), ("*", 412), ("\"5\"", 400)] {
                 let answer = try await increment(1, ["If-None-Match: \(field)"], at: address)
@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func `under its key a command is answered as it was, whatever the revision is now`() async throws {
+    @Test func `a retry under its key gets the first answer, whatever the revision is now`() async throws {
         try await GatewayStage.runNode { address in
             let first = try await increment(5, ["If-Match: \"0\"", "Idempotency-Key: a"], at: address)
             let again = try await increment(5, ["If-Match: \"0\"", "Idempotency-Key: a"], at: address)
@@ -76,7 +76,7 @@ import Testing
         }
     }
 
-    @Test func `an erased entity is not taken for what it was`() async throws {
+    @Test func `a revision from before an erasure no longer matches`() async throws {
         try await GatewayStage.runNode { address in
             let path = "/v1/entities/counter/alice"
             #expect(try await increment(5, [], at: address).status == 200)
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    @Test func `what is no revision is refused, not ignored`() async throws {
+    @Test func `an invalid revision is refused, not ignored`() async throws {
         try await GatewayStage.runNode { address in
             for value in ["0", "\"\"", "\"x\"", "\"-1\"", "W/\"0\"", "\"0\", \"1\"", "\"99999999999999999999\""] {
                 let answer = try await increment(1, ["If-Match: \(value)"], at: address)

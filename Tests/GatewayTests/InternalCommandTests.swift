@@ -33,7 +33,7 @@ import Testing
     private static let ofShard = RequestID.session(
         SessionRequest(client: 1, opened: SessionRequest.channelEpoch, number: 1, acknowledgedBelow: 0))
 
-    @Test func `entities send them, and clients can neither send nor see them`() async throws {
+    @Test func `entities can send internal commands, and clients can neither send nor see them`() async throws {
         try await GatewayStage.runNodeAlone { node in
             let doors = try await node.entities(Door.self, shards: 2)
             try await node.waitUntilReady()
@@ -71,13 +71,13 @@ import Testing
         }
     }
 
-    @Test func `a decision cannot tell an own command`() {
+    @Test func `a decision cannot send another entity a command that only that entity may send`() {
         let decision = Decision<Door.Event, Done>().tell(Door.self, "inner", Door.Rebolt())
         #expect(decision.problem?.message.contains("only from the entity itself") == true)
     }
 
     /// An older version may have sent it. Its sender gets a refusal, where `unknownCommand` would make it retry.
-    @Test func `a message cannot carry an own command`() {
+    @Test func `a message cannot carry a command that only its receiver may send`() {
         var context = Context(id: "inner")
         context.request = Self.ofShard
         let decided = KindRuntime(Door.self).initial.decide(command: "rebolt", payload: [], in: context, bytesMax: .max)

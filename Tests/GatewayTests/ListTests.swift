@@ -13,7 +13,7 @@ import Testing
         answer.json["entities"]?.array?.compactMap { $0["id"]?.string } ?? []
     }
 
-    @Test func `every entity that something has happened to is there at once, and is found`() async throws {
+    @Test func `every entity with events is listed at once, and can be found`() async throws {
         try await GatewayStage.runNode { address in
             #expect(try await list("", at: address).body == #"{"entities":[],"next":null}"#)
             for number in 0..<25 {
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `bad ones say what is wrong`() async throws {
+    @Test func `invalid list requests say what is wrong`() async throws {
         try await GatewayStage.runNode { address in
             for (query, code) in [
                 ("?where=balance%3C3", "bad-expression"),

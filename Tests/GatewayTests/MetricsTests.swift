@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test func `every family is told once, before its samples`() async throws {
+    @Test func `every metric family is declared once, before its samples`() async throws {
         try await GatewayStage.runNode { address in
             let scrape = try await HTTPAnswer.to("GET", "/metrics", at: address)
             var families: [String] = []
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `the dashboard is one page that asks nobody else`() async throws {
+    @Test func `the dashboard is one page that loads nothing from other hosts`() async throws {
         try await GatewayStage.runNode { address in
             let page = try await HTTPAnswer.to("GET", "/", at: address)
             #expect(page.status == 200 && page.fields["content-type"] == "text/html; charset=utf-8")

@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func `a caller waits for the end of what its command began, and again under the same key`() async throws {
+    @Test func `a caller can wait for its command's flow to end, and again under the same key`() async throws {
         let printer = Printer()
         try await GatewayStage.runNode(effects: printer.handlers) { address in
             func print(wait: String) async throws -> HTTPAnswer {
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test func `what waits for a person is tried again together, by kind or handler or all of it`() async throws {
+    @Test func `parked work is retried in bulk: by kind, by handler or all of it`() async throws {
         let printer = Printer()
         try await GatewayStage.runNode(effects: printer.handlers) { address in
             func parked() async throws -> [String] {

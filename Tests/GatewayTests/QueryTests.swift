@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test func `bad ones say what is wrong`() async throws {
+    @Test func `invalid queries say what is wrong`() async throws {
         try await GatewayStage.runNode { address in
             let path = "/v1/entities/note/n/find"
             for (method, target, body, status, code) in [
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// On a node whose program does not know the kind, the shard's owner decides what the name means.
-    @Test func `a name that this node does not know is a command or a query, as the owner says`() async throws {
+    @Test func `the owner decides whether a name that this node lacks is a command or a query`() async throws {
         let backend = ScriptedBackend { request in
             switch request {
             case .command(let command) where command.name == "make":

@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func `the state at a time`() async throws {
+    @Test func `a state can be read as it was at a given time`() async throws {
         try await run { (ask) async throws in
             // The next event is later.
             try await Task.sleep(for: .milliseconds(3))

@@ -4,7 +4,7 @@ import Testing
 @testable import HoldfastGateway
 
 struct SHA256Tests {
-    @Test func `it is that of swift-crypto, for every length around its blocks`() {
+    @Test func `the hash equals that of swift-crypto for every length around the block size`() {
         for count in 0...260 {
             let message = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 151 &+ count) }
             #expect(HoldfastGateway.SHA256.hash(message) == Array(Crypto.SHA256.hash(data: message)))

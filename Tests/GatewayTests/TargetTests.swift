@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastGateway
 
 @Suite struct TargetTests {
-    @Test func `a Kelvin sign in a field's name is no K`() throws {
+    @Test func `a Kelvin sign in a header's name does not match K`() throws {
         #expect(try RequestHead.field(Array("Idempotency-Key: a".utf8)).name == .idempotencyKey)
         #expect(throws: GatewayError.self) { try RequestHead.field(Array("Idempotency-\u{212A}ey: a".utf8)) }
     }
@@ -27,11 +27,11 @@ import Testing
         #expect(target.query.map(\.value) == ["1 < 2+3"])
     }
 
-    @Test func `a slash at the end names nothing`() {
+    @Test func `a trailing slash is refused`() {
         #expect(throws: GatewayError.self) { try RequestTarget("/v1/entities/counter/a/") }
     }
 
-    @Test func `who wants a stream says so, and who says no gets none`() {
+    @Test func `the Accept header decides whether a client gets a stream`() {
         for accept in ["text/event-stream", "application/json, Text/Event-Stream; q=0.5", "text/event-stream;q=0.001"] {
             #expect(EventStream.isAccepted(by: accept), "\(accept)")
         }
@@ -45,7 +45,7 @@ import Testing
         #expect(try RequestTarget("http://host").route.path == "/")
     }
 
-    @Test func `no text makes it trap`() {
+    @Test func `no request target causes a trap`() {
         var generator = SystemRandomNumberGenerator()
         let pieces = ["/", "v1", "entities", "%", "%4", "%41", "?", "=", "&", "a", "é", "\u{0}", "://", "#", "+", ".."]
         for _ in 0..<20_000 {
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func `times have their text`() {
+    @Test func `times are formatted as ISO 8601`() {
         #expect(Timestamp.iso8601(milliseconds: 0) == "1970-01-01T00:00:00.000Z")
         #expect(Timestamp.iso8601(milliseconds: 951_782_400_123) == "2000-02-29T00:00:00.123Z")
         #expect(Timestamp.iso8601(milliseconds: 1_772_366_400_999) == "2026-03-01T12:00:00.999Z")

@@ -31,7 +31,7 @@ import Testing
                 """)
     }
 
-    @Test func `numbers are what a scraper reads`() {
+    @Test func `numbers are written in the format that scrapers read`() {
         #expect(Exposition.number(.nan) == "NaN" && Exposition.number(-.infinity) == "-Inf")
         #expect(Exposition.number(1e17) == "1e+17" && Exposition.number(-3) == "-3" && Exposition.number(0.1) == "0.1")
     }
@@ -53,7 +53,7 @@ import Testing
         #expect(text(registry) == [#"orders{a="1",b="2"} 4"#, #"orders{a="2"} 1"#])
     }
 
-    @Test func `every kind of instrument shows`() {
+    @Test func `every kind of instrument is exported`() {
         let registry = TelemetryRegistry()
         registry.makeFloatingPointCounter(label: "f", dimensions: []).increment(by: 0.5)
         registry.makeMeter(label: "m", dimensions: []).set(Int64(-7))
@@ -65,14 +65,14 @@ import Testing
         #expect(lines.suffix(2) == ["t_sum 0.002", "t_count 1"])
     }
 
-    @Test func `names become names that a scraper takes, and one name is one kind of thing`() {
+    @Test func `metric names are sanitized, and each name has only one type`() {
         let registry = TelemetryRegistry()
         registry.makeCounter(label: "my.app-käse", dimensions: [("1st", "x"), ("a:b", "y")]).increment(by: 1)
         registry.makeMeter(label: "my.app-käse", dimensions: []).set(Int64(5))
         #expect(text(registry) == [#"my_app_k__se{_1st="x",a_b="y"} 1"#])
     }
 
-    @Test func `past the bound new instruments are counted nowhere`() {
+    @Test func `instruments beyond the limit are not recorded`() {
         let registry = TelemetryRegistry()
         for number in 0...TelemetryRegistry.instrumentsMax + 5 {
             registry.makeCounter(label: "c", dimensions: [("id", "\(number)")]).increment(by: 1)

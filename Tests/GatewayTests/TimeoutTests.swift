@@ -11,7 +11,7 @@ import Testing
         "POST /v1/entities/counter/alice/increment HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
     private let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "at last")) }
 
-    @Test func `a slow body that goes on is waited for, and one that stops is told so`() async throws {
+    @Test func `a slow body is accepted while it makes progress, and a stalled one times out`() async throws {
         try await GatewayStage.run(backend, change: { $0.pauseTimeout = .seconds(1) }) { address in
             try await HTTPConnection.with(address) { reader, writer in
                 // Longer than the time-out in total.
@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    @Test func `a head that does not come to its end is told so`() async throws {
+    @Test func `an incomplete request head times out with an error`() async throws {
         try await GatewayStage.run(backend, change: { $0.pauseTimeout = .milliseconds(100) }) { address in
             for start in ["GET /healthz", "GET /healthz HTTP/1.1\r\nHost: a\r\n"] {
                 let answer = try await HTTPAnswer.to(Array(start.utf8), at: address)
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `who does not read loses the connection, and a stream its slot`() async throws {
+    @Test func `a client that does not read is disconnected, and its stream's slot is freed`() async throws {
         let change = { @Sendable (configuration: inout GatewayConfiguration) in
             configuration.pauseTimeout = .milliseconds(500)
             configuration.streamsMax = 1
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func `who sends slowly holds no slot of those who have sent`() async throws {
+    @Test func `a slow sender does not take a slot from complete requests`() async throws {
         try await GatewayStage.run(backend, change: { $0.requestsMax = 1 }) { address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(Self.head + "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n")

@@ -99,14 +99,14 @@ import Tracing
         for text in invalid { #expect(Traceparent(text) == nil) }
     }
 
-    @Test func `the fields of a request are read as a tracer names them`() {
+    @Test func `a tracer reads a request's headers case-insensitively`() {
         let extractor = Responder.FieldsExtractor()
         #expect(extractor.extract(key: "traceparent", from: [.init("TraceParent")!: "00-a-b-01"]) == "00-a-b-01")
         #expect(extractor.extract(key: "traceparent", from: [:]) == nil)
         #expect(extractor.extract(key: "not a name", from: [:]) == nil)
     }
 
-    @Test func `without a tracer there is none to pay for`() {
+    @Test func `there is no tracer unless one is bootstrapped`() {
         #expect(bootstrappedTracer() == nil)
         #expect(GatewayConfiguration(address: "").tracer == nil && NodeConfiguration(dataDirectory: "").tracer == nil)
     }

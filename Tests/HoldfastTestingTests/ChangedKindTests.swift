@@ -22,7 +22,7 @@ import Testing
         return "sound"
     }
 
-    @Test func `a form is recorded by word, and the same form passes`() throws {
+    @Test func `a form is recorded on request, and the same form passes`() throws {
         try inFolder { path in
             #expect(
                 words(First.self, at: path).contains(
@@ -36,7 +36,7 @@ import Testing
         }
     }
 
-    @Test func `another form of the same version is told with its place and what to do`() throws {
+    @Test func `a changed form with the same version is reported with its place and advice`() throws {
         try inFolder { path in
             #expect(words(First.self, at: path, isRecording: true) == "sound")
             let property = words(Grown.self, at: path)
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `an upcast of an event that no version had, a circle of renames and a version that goes down are told`()
+    @Test func `upcasts of unknown events, circular renames and a lowered version are reported`()
         throws
     {
         try inFolder { path in
@@ -89,7 +89,7 @@ import Testing
         }
     }
 
-    @Test func `a damaged file and a form that cannot be seen are told`() throws {
+    @Test func `a damaged file and a form that cannot be inspected are reported`() throws {
         try inFolder { path in
             try Data("{".utf8).write(to: URL(fileURLWithPath: path))
             #expect(words(First.self, at: path).contains("is no JSON"))
@@ -99,7 +99,7 @@ import Testing
         }
     }
 
-    @Test func `events of an earlier version are read in the form of today`() throws {
+    @Test func `events of an earlier version are read in the current form`() throws {
         let basket = try EntityTester<Renamed<ListedRename>>(
             stored: [#"{"added":{"sku":"apple"}}"#, #"{"viewed":{}}"#], by: 1)
         #expect(basket.state.skus == ["apple"] && basket.revision == 1)
@@ -108,7 +108,7 @@ import Testing
         }
     }
 
-    @Test func `a state of an earlier version is taken on by the author's function`() throws {
+    @Test func `a state of an earlier version is converted by the upgrade function`() throws {
         #expect(
             try EntityTester<Renamed<ListedRename>>(storedState: #"{"skus":["apple"]}"#, by: 2).state.skus == ["apple"])
         #expect(

@@ -21,7 +21,7 @@ import Testing
         #expect(receiver.state.callers == ["guestbook/", "bob"])
     }
 
-    @Test func `a sound entity is told nothing but its replies and refusals`() throws {
+    @Test func `a correct entity produces replies and refusals, and no complaint`() throws {
         let counter = EntityTester<Counter>()
         #expect(try counter.send(Counter.Increment(by: 3)) == 3)
         #expect(throws: Counter.Overflow(balance: 3, by: .max)) { try counter.send(Counter.Increment(by: .max)) }

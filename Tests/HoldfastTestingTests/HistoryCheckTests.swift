@@ -46,7 +46,7 @@ import Testing
         check.findings(records, seen).first ?? ""
     }
 
-    @Test func `what happened as it was told passes`() {
+    @Test func `a history that matches its answers passes`() {
         let records = [
             record("k1", 1, by: 3, reply: 3), record("k2", 2, by: 4, reply: 7), record("k3", 3, by: 1, reply: 8),
         ]
@@ -82,7 +82,7 @@ import Testing
         #expect(finding([delivered(1, at: 1), delivered(1, at: 2)], []).contains("message took effect twice"))
     }
 
-    @Test func `what nobody asked for is noticed`() {
+    @Test func `a record that no caller sent is noticed`() {
         #expect(finding([record("k1", 1, by: 3, reply: 3)], []).contains("nobody asked"))
     }
 
@@ -101,7 +101,7 @@ import Testing
                 "was refused"))
     }
 
-    @Test func `a record that the entity does not decide is noticed`() {
+    @Test func `a record that differs from the entity's decision is noticed`() {
         #expect(
             finding([record("k1", 1, by: 4, reply: 4)], [increment("k1", by: 3, 1...2, .unknown)]).contains(
                 "it decides"))
@@ -113,18 +113,18 @@ import Testing
                 "comes after revision 0"))
     }
 
-    @Test func `a question that sees less than was answered before it is noticed`() {
+    @Test func `a read that misses an earlier answered command is noticed`() {
         let seen = [increment("k1", by: 3, 1...2, reply(1, 3)), balance(3...4, 0, 0)]
         #expect(finding([record("k1", 1, by: 3, reply: 3)], seen).contains("saw revision 0"))
     }
 
-    @Test func `a command that comes before one that was answered earlier is noticed`() {
+    @Test func `a command that is ordered before an earlier answered one is noticed`() {
         let records = [record("k2", 1, by: 4, reply: 4), record("k1", 2, by: 3, reply: 7)]
         let seen = [increment("k1", by: 3, 1...2, reply(2, 7)), increment("k2", by: 4, 3...4, reply(1, 4))]
         #expect(finding(records, seen).contains("was asked after"))
     }
 
-    @Test func `an answer that the entity does not give is noticed`() {
+    @Test func `a query's answer that the entity would not give is noticed`() {
         #expect(finding([], [balance(1...2, 0, 5)]).contains("it is 0"))
     }
 
@@ -151,7 +151,7 @@ import Testing
                 "which the entity does not say"))
     }
 
-    @Test func `a refusal that was recorded must be the one that was told`() {
+    @Test func `a recorded refusal must equal the one that the caller got`() {
         var refused = record("k1", 1, by: 0, reply: 0)
         refused.events = Array("[]".utf8)
         let json = "{\"balance\":0,\"by\":3}"
@@ -201,7 +201,7 @@ import Testing
         .replied(revision: revision, json: Array("[\(value)]".utf8))
     }
 
-    @Test func `what earlier code answered passes in its own words, up to the first word of today's code`() {
+    @Test func `answers of older code are accepted until the current code first answers`() {
         let records = [record("k1", 1, by: 3, reply: 3), newRecord("k2", 2, by: 4, reply: 7)]
         let (first, second) = (
             increment("k1", by: 3, 1...2, reply(1, 3)), increment("k2", by: 4, 5...6, newReply(2, 7))
@@ -216,7 +216,7 @@ import Testing
                 "it decides"))
     }
 
-    @Test func `what earlier code lost, answered otherwise than recorded, or in two ways is noticed`() {
+    @Test func `lost commands and wrong or inconsistent answers of older code are noticed`() {
         let (records, first) = ([record("k1", 1, by: 3, reply: 3)], increment("k1", by: 3, 1...2, reply(1, 3)))
         #expect(mixed(records, [first, increment("k2", by: 3, 1...2, reply(1, 6))]).contains("is lost"))
         #expect(mixed(records, [increment("k1", by: 3, 1...2, reply(1, 4))]).contains("was answered 4"))

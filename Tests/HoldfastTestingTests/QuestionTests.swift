@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test func `the state at a time, across pages of events and after an erasure`() async throws {
+    @Test func `a state is read at a given time, across pages of events and after an erasure`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
             let counters = try await cluster.entities(Counter.self)
             let counter = counters["a"]
@@ -119,7 +119,7 @@ import Testing
         }
     }
 
-    @Test func `only what was counted is erased, and only as it was counted`() async throws {
+    @Test func `a bulk erasure affects only the entities that were counted, at their counted revisions`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 3) { cluster in
             let counters = try await cluster.entities(Counter.self)
             try await fill(counters, (1...40).map { ("acme:\($0)", 1) } + [("other", 1)])

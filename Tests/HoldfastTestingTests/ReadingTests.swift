@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test func `an entity's events and earlier states, across pages and versions, and after an erasure`() async throws {
+    @Test func `events and earlier states are read across pages and versions, and after an erasure`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Concert.self], shards: 1) { cluster in
             let concerts = try await cluster.entities(Concert.self)
             let gala = concerts["gala"]

@@ -17,7 +17,7 @@ struct TestClusterTests {
         }
     }
 
-    @Test func `what was answered is there after all nodes were killed`() async throws {
+    @Test func `answered commands survive a kill of all nodes`() async throws {
         try await TestCluster.run(nodes: 3, kinds: [Counter.self], shards: 2) { cluster in
             let counters = try await cluster.entities(Counter.self)
             _ = try await counters["alice"].send(Counter.Increment(by: 5))
@@ -30,7 +30,7 @@ struct TestClusterTests {
         }
     }
 
-    @Test func `an error of the body ends the cluster`() async throws {
+    @Test func `an error thrown by the test's body stops the cluster`() async throws {
         struct Enough: Error {}
         await #expect(throws: Enough.self) {
             try await TestCluster.run(nodes: 1, kinds: [Counter.self]) { _ in throw Enough() }

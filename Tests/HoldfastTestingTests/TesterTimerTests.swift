@@ -3,7 +3,7 @@ import HoldfastTesting
 import Testing
 
 @Suite struct TesterTimerTests {
-    @Test func `a timer that gives way to a pending one does so in the tester too`() throws {
+    @Test func `the tester keeps a pending timer where a cluster would`() throws {
         let counter = EntityTester<Counter>()
         try counter.send(Counter.Add(by: 1, expiresIn: 60))
         let first = counter.timers

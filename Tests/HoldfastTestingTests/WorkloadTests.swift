@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func `a sound entity passes, under faults and with answers`() async throws {
+    @Test func `a correct entity passes under faults, and its commands are answered`() async throws {
         let summary = try await counters.simulate(seeds: 1...6)
         #expect(summary.runs == 6)
         #expect(summary.operations > 300)
@@ -44,7 +44,7 @@ import Testing
         #expect(first == second)
     }
 
-    @Test func `an invariant that breaks is told with the seed, and again with the same seed`() async throws {
+    @Test func `a broken invariant is reported with its seed, which reproduces it`() async throws {
         var strict = counters
         strict.invariant = { $0.balance < 5 }
         let broken = try await #require(throws: BrokenRule.self) { try await strict.simulate(seeds: 7...20) }
@@ -54,7 +54,7 @@ import Testing
     }
 
     #if compiler(>=6.2)
-        @Test func `a trap in an entity's code ends the run, and the seed is told`() async throws {
+        @Test func `a trap in an entity's code ends the run, and the seed is reported`() async throws {
             let exit = try await #require(processExitsWith: .failure, observing: [\.standardErrorContent]) {
                 let fuses = Workload<Fuse> { _ in
                     Fuse.Burn()
@@ -68,7 +68,7 @@ import Testing
         }
     #endif
 
-    @Test func `an entity that decides by chance is found out`() async throws {
+    @Test func `an entity that decides at random is detected`() async throws {
         let dice = Workload<Dice> { _ in
             Dice.Throw()
         } invariant: { _ in

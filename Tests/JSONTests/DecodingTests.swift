@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test(
-        "An integer may be written with an exponent or a fraction that come to nothing",
+        "An integer may be written with an exponent or a fraction if its value is whole",
         arguments: [
             ("1e3", 1_000), ("1E+3", 1_000), ("10.0", 10), ("1.50e1", 15), ("-2.5e1", -25), ("100e-2", 1), ("0e5", 0),
             ("-0.0", 0), ("0e-9", 0),
@@ -113,7 +113,7 @@ import Testing
                 == "`[1][2]`: expected an integer, found true, at byte 10")
     }
 
-    @Test("Errors have codes to go by")
+    @Test("Errors have stable codes")
     func codes() {
         #expect(code { _ = try decoded(Increment.self, #"{"by":""}"#) } == .typeMismatch)
         #expect(code { _ = try decoded(Increment.self, "{}") } == .missing)
@@ -150,7 +150,7 @@ import Testing
         #expect(error?.code == .invalidValue)
     }
 
-    @Test("What the standard library refuses gets its place too")
+    @Test("An error from the standard library also gets its position")
     func standardErrors() {
         enum Colour: String, Codable { case red }
         let text = #"[{"x":"red"},{"x":"blue"}]"#
@@ -258,7 +258,7 @@ import Testing
         #expect(code { _ = try decoded(Accents.self, #"{"e\u0301":1,"na\u00EFve":2}"#) } == .missing)
     }
 
-    @Test("Two keys that a Dictionary holds for one are refused, not merged")
+    @Test("Two keys that are equal in a Dictionary are refused, not merged")
     func equivalentKeys() throws {
         let text = #"{"e\u0301":1,"x":0,"\u00e9":2}"#
         #expect(try JSONValue.parse(text).object?.count == 3)
@@ -296,7 +296,7 @@ import Testing
         #expect(message { _ = try decoded([Pair].self, "[[1,2],[1]]") } == "`[1]`: has no element 1, at byte 7")
     }
 
-    @Test("Messages bound what they show of keys and numbers from outside")
+    @Test("Error messages truncate long keys and numbers")
     func messagesAreBounded() {
         let long = String(repeating: "k", count: 10_000)
         let text = message { _ = try decoded([String: Int].self, "{\"\(long)\\u0000\":true}") }

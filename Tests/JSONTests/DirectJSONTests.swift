@@ -67,7 +67,7 @@ private enum Step: DirectJSON, Hashable {
 @Suite struct DirectJSONTests {
     private let texts = ["", "plain", "\"quoted\\\"", "line\nbreak\u{1}", "Grüße 🎉", "0"]
 
-    @Test func `a type's own way gives the bytes that Codable gives`() throws {
+    @Test func `direct encoding gives the same bytes as Codable`() throws {
         for text in texts {
             for grams in [0, -1, 9, 10, 123_456, Int.max, Int.min] {
                 let parcel = Parcel(
@@ -85,7 +85,7 @@ private enum Step: DirectJSON, Hashable {
         }
     }
 
-    @Test func `scalars alone are written and read as Codable does it`() throws {
+    @Test func `top-level scalars are encoded and decoded as by Codable`() throws {
         for text in texts {
             #expect(try JSONCoder<String>().encode(text) == JSON.encode(text))
             #expect(try JSONCoder<String>().decode(JSON.encode(text)) == text)
@@ -114,13 +114,13 @@ private enum Step: DirectJSON, Hashable {
     }
 
     @Test(arguments: [#"{}"#, #"{"down":{}}"#, #"{"up":{"by":1,"at":2},"rest":{"label":"x"}}"#])
-    func `an enumeration's unknown case is said to be one`(_ text: String) {
+    func `an unknown case of an enumeration is reported as such`(_ text: String) {
         let error = #expect(throws: JSONError.self) { try JSONCoder<Step>().decode(Array(text.utf8)) }
         #expect(error?.code == .invalidValue)
         #expect(error?.description.contains("expected one key that names a case") ?? false)
     }
 
-    @Test func `a type without its own way goes by Codable`() throws {
+    @Test func `a type without direct coding falls back to Codable`() throws {
         #expect(try JSONCoder<[Int]>().encode([1, 2]) == Array("[1,2]".utf8))
         #expect(try JSONCoder<[Int]>().decode(Array("[1,2]".utf8)) == [1, 2])
     }

@@ -13,7 +13,7 @@ import Testing
 
     struct Refusal: Error {}
 
-    @Test("Members stand in the order in which they were written")
+    @Test("Members are in the order in which they were written")
     func order() throws {
         struct Unsorted: Encodable {
             var zebra = 1
@@ -50,7 +50,7 @@ import Testing
         #expect(try encoded([3, 1, 2]) == "[3,1,2]")
     }
 
-    @Test("A type's own members may stand beside a dictionary's")
+    @Test("A type's own members can be mixed with a dictionary's")
     func flattened() throws {
         let before = Written { encoder in
             var container = encoder.container(keyedBy: Key.self)
@@ -156,7 +156,7 @@ import Testing
         #expect(try encoded([second, second]) == #"["no number","no number"]"#)
     }
 
-    @Test("What is left of a dictionary that cannot be written does not disturb the order of one around it")
+    @Test("A dictionary that fails to encode does not disturb the order of an enclosing one")
     func rollBackWithinSorting() throws {
         let value = Written { encoder in
             var container = encoder.container(keyedBy: Key.self)
@@ -209,7 +209,7 @@ import Testing
         #expect(try encoded(Int?.none) == "null")
     }
 
-    @Test("Coding paths say where an encoder and its containers stand")
+    @Test("Coding paths give the position of an encoder and its containers")
     func codingPaths() throws {
         var paths: [String] = []
         let value = Written { encoder in

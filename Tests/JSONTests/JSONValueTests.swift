@@ -53,7 +53,7 @@ import Testing
         #expect(accents["e\u{301}"] == 2)
     }
 
-    @Test("For people, a value stands on several lines")
+    @Test("Pretty printing puts a value on several lines")
     func forPeople() throws {
         let value: JSONValue = ["a": [1, [:], []], "b": ["c": nil]]
         let text = """

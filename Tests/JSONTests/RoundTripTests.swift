@@ -54,7 +54,7 @@ import Testing
         var tree: [String: [String: [Int]]] = ["a": ["b": [1]], "c": [:]]
     }
 
-    @Test("A type with members of every kind")
+    @Test("A type with members of every kind survives a round trip")
     func everything() throws {
         let text =
             #"{"flag":true,"integers":[-9223372036854775808,-1,0,1,9223372036854775807],"unsigned":[0,18446744073709551615],"#
@@ -67,7 +67,7 @@ import Testing
         try expectRoundTrip(Everything(), text)
     }
 
-    @Test("Scalars stand alone as well as anything")
+    @Test("Top-level scalars survive a round trip")
     func scalars() throws {
         try expectRoundTrip(15, "15")
         try expectRoundTrip("x", #""x""#)
@@ -92,7 +92,7 @@ import Testing
                 == "expected an array of numbers, found a string, at byte 0")
     }
 
-    @Test("The same value is the same bytes, whatever the order in which a set or dictionary came to be")
+    @Test("Equal values have equal bytes, in whatever order a set or dictionary was filled")
     func deterministic() throws {
         let expected = try JSON.encode(Everything())
         for seed in 0..<50 as Range<UInt64> {

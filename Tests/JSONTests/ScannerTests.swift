@@ -139,13 +139,13 @@ import Testing
         #expect(code { try JSON.validate(Array("{\(keys.joined(separator: ","))}".utf8)) } == .duplicateKey)
     }
 
-    @Test("A position does not follow a full stop")
+    @Test("An error message appends its position without a full stop before it")
     func joinsPosition() {
         #expect(JSONError(.invalidValue, "Not a UUID.", offset: 7).description == "Not a UUID, at byte 7")
         #expect(JSONError(.invalidValue, "Not a UUID.").description == "Not a UUID.")
     }
 
-    @Test("Eighty arrays and objects may stand within one another, and no more")
+    @Test("Arrays and objects may be nested eighty deep, and no deeper")
     func boundsDepth() throws {
         func nested(_ depth: Int, _ open: String, _ close: String) -> [UInt8] {
             Array((String(repeating: open, count: depth) + "1" + String(repeating: close, count: depth)).utf8)

@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func `each text is read as its member wants it`() throws {
+    @Test func `each text is converted to its member's type`() throws {
         #expect(
             try read([
                 "name": "10", "count": "10", "isNew": "true", "ratio": "1.5", "colour": "red", "size": "1",
@@ -34,7 +34,7 @@ import Testing
         #expect(try read(["name": "ä\" \\ \n"]).name == "ä\" \\ \n")
     }
 
-    @Test func `what a member cannot be is told by its name`() {
+    @Test func `a text that does not fit its member is an error that names the member`() {
         for (members, path) in [
             (["name": "a", "count": "ten"], "count"), (["name": "a", "count": "1.5"], "count"),
             (["name": "a", "count": ""], "count"),
@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    @Test func `only so many`() {
+    @Test func `too many texts, and input that is not an object, are refused`() {
         let many = JSONValue.object(JSONObject((0...JSON.textsMax).map { ("m\($0)", "1") }))
         #expect(throws: JSONError.self) { try read(many) }
         #expect(throws: JSONError.self) { try read([1]) }

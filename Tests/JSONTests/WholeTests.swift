@@ -35,7 +35,9 @@ import Testing
         #"{"rest":{"a":{"b":[{"c":1}]}}}"#, #"{"text":{"a":{"b":[{"c":1}]}}}"#, #"{"nothing":{}}"#,
         #"{"size":{"box":{"width":1}}}"#, #"{"size":{"letter":{}}}"#,
     ])
-    func `what is read as a whole is sound`(text: String) { #expect(unknown(Parcel.self, text) == nil) }
+    func `JSON whose members are all decoded has no unknown member`(text: String) {
+        #expect(unknown(Parcel.self, text) == nil)
+    }
 
     @Test(arguments: [
         (#"{"from":1}"#, "from"), (#"{"to":{"street":"a","zip":1}}"#, "to.zip"),
@@ -49,7 +51,7 @@ import Testing
         #expect((try? JSON.decode(Parcel.self, from: Array(text.utf8))) != nil)
     }
 
-    @Test func `types without members, with their own way, or that take all`() {
+    @Test func `unknown members are found for empty and directly coded types, and never for open ones`() {
         #expect(unknown(Empty.self, "{}") == nil && unknown(Empty.self, #"{"a":1}"#) == "a")
         #expect(
             unknown(Direct.self, #"{"up":{"by":1}}"#) == nil

@@ -34,7 +34,7 @@ import Testing
             entity: Array(entity.utf8), wantsState: state, key: key.map { Array($0.utf8) }, checkpoint: .zero)
     }
 
-    @Test func `entities, sessions and keys come back, and a later checkpoint changes what it names`() throws {
+    @Test func `entities, sessions and keys are read back, and a later checkpoint updates only its own rows`() throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)
         var log = LogMaker()

@@ -87,7 +87,7 @@ import Testing
         return try reader.verify()
     }
 
-    @Test func `a sound journal is found sound, open and closed`() throws {
+    @Test func `an intact journal passes verification, open and closed`() throws {
         let folder = Folder()
         try journal(folder)
         var expected = Verification()
@@ -158,7 +158,7 @@ import Testing
     ]
 
     @Test(arguments: damages)
-    func `damage is found where it lies, and the file stays as it is`(
+    func `verification locates damage, and does not change the file`(
         damage: (sql: String, word: String, isFoundByRecovery: Bool)
     ) throws {
         let folder = Folder()
@@ -219,7 +219,7 @@ import Testing
         reader.close()
     }
 
-    @Test func `flipped bits anywhere in the file are found, or hurt nothing`() throws {
+    @Test func `flipped bits anywhere in the file are detected or harmless`() throws {
         let folder = Folder()
         try journal(folder)
         let bytes = try #require(folder.bytes())

@@ -24,7 +24,7 @@ import Testing
         file.kill()
     }
 
-    @Test func `a birth is durable, with the folder, before the journal is open`() throws {
+    @Test func `a new journal and its folder are durable before it opens`() throws {
         let (folder, disk) = (Folder(), FaultyDisk())
         try JournalFile.open(directory: folder.path, options: disk.options).kill()
         let calls = disk.changes

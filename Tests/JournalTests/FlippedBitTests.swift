@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test(arguments: ["journal.db", "journal.db-wal"])
-    func `a flipped bit is found, or hurts nothing`(name: String) throws {
+    func `a flipped bit is detected or harmless`(name: String) throws {
         let folder = Folder()
         let prepared = try prepare(folder)
         let path = folder.path + "/" + name
@@ -107,7 +107,7 @@ import Testing
 
     /// The note is never flushed, so after a reboot it may be an old one.
     @Test(arguments: [nil, 3])
-    func `without a note's help a damaged transaction is distinguished from a torn one by later writes`(
+    func `later writes distinguish a damaged transaction from a torn one, even without a current note`(
         noted: Int?
     ) throws {
         let folder = Folder()
@@ -138,7 +138,7 @@ import Testing
         }
     }
 
-    @Test func `a WAL that another program has copied into the database in order is not missed`() throws {
+    @Test func `a WAL that another program has checkpointed is not reported as missing`() throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)
         var log = LogMaker()
@@ -155,7 +155,7 @@ import Testing
         again.kill()
     }
 
-    @Test func `a line that is not whole is no note`() {
+    @Test func `an incomplete line is not read as a note`() {
         let note = WALNote(salt: .max, frames: 17)
         #expect(WALNote(line: note.line) == note)
         for count in 0..<note.line.count { #expect(WALNote(line: String(note.line.prefix(count))) == nil) }

@@ -55,7 +55,8 @@ import Testing
         }
     }
 
-    @Test(arguments: Change.allCases) func `nothing is written once the files are others`(change: Change) throws {
+    @Test(arguments: Change.allCases) func `nothing is written once the files have been replaced`(change: Change) throws
+    {
         let folder = Folder()
         defer { try? FileManager.default.removeItem(atPath: folder.path + ".moved") }
         var maker = LogMaker()
@@ -71,7 +72,7 @@ import Testing
         #expect(journalError { try file.close() } == nil)
     }
 
-    @Test func `files that cannot be opened just now are not mistaken for others`() throws {
+    @Test func `files that cannot be opened for a moment do not count as replaced`() throws {
         let (folder, disk) = (Folder(), FaultyDisk())
         var maker = LogMaker()
         let file = try JournalFile.withGroup(folder, disk.options)
@@ -84,7 +85,7 @@ import Testing
 
     /// The files change between the checks before and after a transaction.
     @Test(arguments: [Change.walEmptied, .walHalved, .databaseEmptied, .folderMoved, .walDeleted])
-    func `a batch that was written meanwhile is not reported durable`(change: Change) throws {
+    func `a batch that was written while the files were replaced is not reported durable`(change: Change) throws {
         let folder = Folder()
         defer { try? FileManager.default.removeItem(atPath: folder.path + ".moved") }
         var maker = LogMaker()
@@ -100,7 +101,7 @@ import Testing
     }
 
     @Test(arguments: [Change.folderDeleted, .folderMoved, .databaseEmptied, .walDeleted, .lockReplaced])
-    func `a journal at rest notices as well`(change: Change) async throws {
+    func `an idle journal also notices that its files were replaced`(change: Change) async throws {
         let folder = Folder()
         defer { try? FileManager.default.removeItem(atPath: folder.path + ".moved") }
         let (journal, _) = try Journal.open(
@@ -117,7 +118,7 @@ import Testing
     }
 
     /// Whichever step finds the bytes missing, the whole journal stops.
-    @Test func `upkeep that finds no database ends the journal`() throws {
+    @Test func `maintenance that finds no database stops the journal`() throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)
         try Change.databaseEmptied.make(folder)
@@ -128,14 +129,14 @@ import Testing
         try? file.close()
     }
 
-    @Test func `a stop right after the change is no success`() throws {
+    @Test func `closing right after the folder was removed reports an error`() throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)
         try FileManager.default.removeItem(atPath: folder.path)
         #expect(journalError { try file.close() }?.message.contains("has changed under the running node") == true)
     }
 
-    @Test func `what another program does in order disturbs nobody`() throws {
+    @Test func `another program's regular use of the database does not stop the journal`() throws {
         let folder = Folder()
         var maker = LogMaker()
         let file = try JournalFile.withGroup(folder)

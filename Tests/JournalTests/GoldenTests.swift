@@ -127,7 +127,7 @@ import Testing
         for table in Self.tables { #expect(try now.rows(table) == then.rows(table), "\(table)") }
     }
 
-    @Test(arguments: 1...8) func `a file of each version is looked at as it is, migrated, verified and written on`(
+    @Test(arguments: 1...8) func `a file of each version can be read unchanged, migrated, verified and written to`(
         version: Int
     ) throws {
         let folder = Folder()

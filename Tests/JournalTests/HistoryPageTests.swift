@@ -7,7 +7,7 @@ import Testing
 
 /// Reading a history from a position does not read what comes before it.
 @Suite struct HistoryPageTests {
-    @Test func `every page of random histories is what a walk from the beginning gives`() throws {
+    @Test func `every page of random histories matches a scan from the beginning`() throws {
         for seed in UInt64(1)...4 {
             var generator = RandomGenerator(seed: seed)
             let folder = Folder()

@@ -7,14 +7,14 @@ import Testing
         JSONArray.elements(Array(text.utf8)).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    @Test func `elements are split where they end`() {
+    @Test func `an array is split at the ends of its elements`() {
         #expect(split("[]") == [])
         #expect(split(#"[{"a":{"by":[1,2]}}]"#) == [#"{"a":{"by":[1,2]}}"#])
         #expect(split(#" [ 1 , "x,]\"}" ,[ 2,3 ], null ] "#) == ["1", #""x,]\"}""#, "[ 2,3 ]", "null"])
     }
 
     @Test(arguments: ["", "7", "{}", "[1", "[\"", "[\"\\", "]"])
-    func `what is no array has no elements`(text: String) {
+    func `JSON that is not an array has no elements`(text: String) {
         #expect(split(text) == [])
     }
 }

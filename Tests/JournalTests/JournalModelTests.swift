@@ -8,7 +8,7 @@ import Testing
 /// Compares a journal with a model in memory, under random batches, restarts, kills and reads.
 @Suite struct JournalModelTests {
     @Test(arguments: 1...(isLongRun ? 10 : 2))
-    func `the file agrees with the model whatever comes`(seed: UInt64) throws {
+    func `the journal agrees with its model under random operations`(seed: UInt64) throws {
         var run = ModelRun(seed: seed)
         try run.start()
         for _ in 0..<300 { try run.step() }

@@ -46,7 +46,7 @@ import Testing
         #expect((payload + [0]).withUnsafeBytes { BorrowedRecord($0) } == nil)
     }
 
-    @Test func `whatever bytes come are either refused or given back as they are`() {
+    @Test func `arbitrary bytes are either refused or returned unchanged`() {
         var generator = RandomGenerator(seed: 5)
         var valid = Self.requests.map { EntryRecord.increment("a", 1, request: $0).encoded() }
         valid += Self.requests.map {

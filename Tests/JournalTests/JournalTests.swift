@@ -94,7 +94,7 @@ import Testing
         journal.close()
     }
 
-    @Test func `retired rows go while nothing waits`() async throws {
+    @Test func `rows of retired groups are deleted while the journal is idle`() async throws {
         let (journal, _) = try open()
         try await birth(journal)
         var log = LogMaker()
@@ -130,7 +130,7 @@ import Testing
         again.close()
     }
 
-    @Test func `under its reserve the disk counts as full, nothing is written, and a close gives the batch back`()
+    @Test func `below its reserve the disk counts as full, nothing is written, and closing returns the batch`()
         async throws
     {
         try JournalFile.withGroup(folder).close()
@@ -179,7 +179,7 @@ import Testing
     }
 
     /// While a long history is read, the states for commands are loaded all the same.
-    @Test func `what commands wait for does not wait behind a history`() async throws {
+    @Test func `reads that commands need do not wait behind a read of history`() async throws {
         let (journal, _) = try open()
         try await birth(journal)
         var log = LogMaker()
@@ -236,7 +236,7 @@ import Testing
         again.close()
     }
 
-    @Test func `a closed journal has written what came before, refuses what comes after, and gives the folder free`()
+    @Test func `a closed journal has written earlier batches, refuses later ones, and unlocks the folder`()
         async throws
     {
         let (journal, _) = try open()

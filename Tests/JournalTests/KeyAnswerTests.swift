@@ -147,7 +147,7 @@ import Testing
         "DELETE FROM key_hashes", "DELETE FROM key_answers WHERE log_index = 2", "UPDATE key_answers SET reply = '2'",
         "UPDATE key_hashes SET hashes = zeroblob(36)",
     ])
-    func `damage is found`(sql: String) throws {
+    func `damage to stored keys is detected`(sql: String) throws {
         try write((1...3).map { row($0) })
         #expect(try read { try $0.verify().isSound })
         try folder.sql(sql)

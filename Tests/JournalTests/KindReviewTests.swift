@@ -73,7 +73,7 @@ import Testing
         return (try #require(found.reviews.first), found)
     }
 
-    @Test func `the same code finds nothing`() throws {
+    @Test func `unchanged code has no findings`() throws {
         let (review, found) = try review(KindRuntime(Counter.self))
         #expect(!review.isHarmful && review.rebuilt == 0 && review.entities == 1 && found.isSound)
     }
@@ -85,14 +85,14 @@ import Testing
         #expect(review.difference?.contains(#"{"balance":50}, and its events make {"balance":5}"#) ?? false)
     }
 
-    @Test func `a change without a new version is harm`() throws {
+    @Test func `a change without a new version is harmful`() throws {
         Tens.version = 1
         defer { Tens.version = 2 }
         let (review, found) = try review(KindRuntime(Tens.self))
         #expect(review.isHarmful && review.undeclared == 1 && !found.isSound && found.damage.isEmpty)
     }
 
-    @Test func `a version that goes down is harm`() throws {
+    @Test func `a lowered version is harmful`() throws {
         #expect(try review(KindRuntime(Counter.self), newest: 1).0.isHarmful == false)
         let (review, _) = try review(KindRuntime(Counter.self), newest: 2)
         #expect(review.isHarmful && review.newest == 2 && review.version == 1)
@@ -106,12 +106,12 @@ import Testing
         #expect(event.name == "incremented" && event.count == 3 && event.entity == "alice" && event.revision == 1)
     }
 
-    @Test func `an upgrade must come to what the events make`() throws {
+    @Test func `an upgrade whose state differs from a replay of the events is harmful`() throws {
         let (review, _) = try review(KindRuntime(Misled.self))
         #expect(review.isHarmful && review.misled == 1)
     }
 
-    @Test func `states without events and without an upgrade are lost sight of`() throws {
+    @Test func `states with neither events nor an upgrade are reported as stranded`() throws {
         let (review, _) = try review(KindRuntime(Renamed.self), trimmedBefore: 6)
         #expect(review.isHarmful && review.stranded == 1)
     }

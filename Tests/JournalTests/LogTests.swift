@@ -110,7 +110,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 7, 8, 9, 16, 20, 29, 30])
-    func `a divergent tail gives way to what replaces it, wherever its segments lie`(from: Int) throws {
+    func `a divergent tail is replaced, wherever its segments lie`(from: Int) throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder, Self.small)
         var log = LogMaker()

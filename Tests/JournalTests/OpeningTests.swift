@@ -40,7 +40,7 @@ import Testing
         try again.close()
     }
 
-    @Test func `the processes of the last 16 starts are kept, and those of a copy part from them`() throws {
+    @Test func `the processes of the last 16 starts are kept, and a copy's history diverges from them`() throws {
         let (folder, copy) = (Folder(), Folder())
         var known: [UniqueID] = []
         for start in 1...20 {
@@ -78,7 +78,7 @@ import Testing
         try again.close()
     }
 
-    @Test func `what durability rests on is set`() throws {
+    @Test func `the pragmas that durability depends on are set`() throws {
         let folder = Folder()
         let (file, _) = try JournalFile.opened(folder)
         #expect(try file.connection.text("PRAGMA journal_mode") == "wal")
@@ -251,7 +251,7 @@ import Testing
             #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == [])
         }
 
-        @Test func `a file that this user may only read is refused and can be looked at`() throws {
+        @Test func `a read-only file cannot be opened for writing, but can be inspected`() throws {
             let folder = Folder()
             try JournalFile.opened(folder).0.close()
             #expect(
@@ -273,7 +273,7 @@ import Testing
         }
     #endif
 
-    @Test func `a missing journal is not made when only looked for`() throws {
+    @Test func `a missing journal is not created by readers, or if creation is off`() throws {
         let folder = Folder()
         var options = JournalOptions()
         options.createsFile = false

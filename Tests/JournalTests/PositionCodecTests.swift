@@ -9,7 +9,7 @@ import Testing
         bytes.withUnsafeBytes { PositionCodec.decode($0, count: count) }
     }
 
-    @Test func `ascending positions come back`() {
+    @Test func `ascending positions survive a round trip`() {
         var generator = RandomGenerator(seed: 1)
         for _ in 0..<200 {
             var position: Int64 = 0

@@ -78,7 +78,7 @@ import Testing
         try file.close()
     }
 
-    @Test func `rows that must wait do not keep those of other replicas`() throws {
+    @Test func `rows whose deletion must wait do not delay those of other replicas`() throws {
         var (log, other) = (LogMaker(), LogMaker())
         let file = try JournalFile.withGroup(folder)
         try file.write(

@@ -10,7 +10,7 @@ import Testing
         try RowCondition(expression).holds(id: Array("alice".utf8), revision: 7, state: state.map { Array($0.utf8) })
     }
 
-    @Test func `what holds of the row`() throws {
+    @Test func `a condition is evaluated against a row's id, revision and state`() throws {
         for (expression, expected) in [
             ("state->>'balance' < 10", true), ("state->>'balance' > 10", false),
             ("id = 'alice' AND revision = 7", true), ("id LIKE 'b%'", false),
@@ -44,7 +44,7 @@ import Testing
         String(repeating: "(", count: 600) + "1" + String(repeating: ")", count: 600),
         "1 OR " + String(repeating: "1 OR ", count: 300) + "1",
     ])
-    func `what is none, or does what it may not, is refused with a reason`(expression: String) {
+    func `an invalid or forbidden expression is refused with a reason`(expression: String) {
         let error = #expect(throws: ConditionError.self) { try holds(expression) }
         #expect(error?.message.hasPrefix("the expression cannot be used: ") == true)
     }
@@ -62,7 +62,7 @@ import Testing
         #expect(try holds("(SELECT sum(value) FROM json_each(state)) = max(6, 1)", state: "[1,2,3]"))
     }
 
-    @Test func `what takes too long is ended`() {
+    @Test func `an expression that takes too long is interrupted`() {
         let items = "[" + (0..<2_000).map(String.init).joined(separator: ",") + "]"
         let begun = ContinuousClock.now
         let error = #expect(throws: ConditionError.self) {

@@ -40,7 +40,9 @@ extension ShardCheckpoint {
     }
 
     /// The owner's log began at entry 3, so it could not name earlier entries.
-    @Test(arguments: [true, false]) func `entries go that the shard's owner no longer had`(knowsName: Bool) throws {
+    @Test(arguments: [true, false]) func `an erasure also wipes entries that the shard's owner had trimmed`(
+        knowsName: Bool
+    ) throws {
         let folder = Folder()
         let (file, _) = try JournalFile.opened(folder)
         var log = LogMaker()
@@ -144,7 +146,7 @@ extension ShardCheckpoint {
         try file.close()
     }
 
-    @Test func `a replica that is given up leaves the files, and a reader delays that visibly`() throws {
+    @Test func `a removed replica is wiped from the files, and a reader that delays this is reported`() throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)
         var log = LogMaker()
@@ -201,7 +203,8 @@ extension ShardCheckpoint {
     }
 
     /// Entries 1 to 4 are Alice's and 5 to 7 Bob's. Only some of them are listed in a segment.
-    @Test(arguments: [true, false], [2, 5, 100]) func `rows, states, keys and hashes go, and the chain stays`(
+    @Test(arguments: [true, false], [2, 5, 100])
+    func `an erasure wipes rows, states, keys and hashes, and keeps the checksum chain`(
         knowsName: Bool, rowsPerFlush: Int
     ) throws {
         let folder = Folder()
@@ -314,7 +317,7 @@ extension ShardCheckpoint {
     }
 
     /// Trimmed rows are deleted later, and the node may be killed before the WAL is wiped.
-    @Test(arguments: [false, true]) func `rows that were given up before leave nothing`(isKilled: Bool) throws {
+    @Test(arguments: [false, true]) func `rows that were deleted earlier leave no trace`(isKilled: Bool) throws {
         let folder = Folder()
         var file = try JournalFile.withGroup(folder)
         var log = LogMaker()

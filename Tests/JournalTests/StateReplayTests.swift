@@ -53,14 +53,14 @@ import Testing
     private let bob = #"{"balance":30}"#
 
     @Test(arguments: [1_000_000, 1] as [Int64])
-    func `states that their events make are sound, in one pass or several`(entitiesMax: Int64) throws {
+    func `states that match their events pass, in one pass or several`(entitiesMax: Int64) throws {
         let folder = Folder()
         try journal(folder, [("alice", balance(5, alice)), ("bob", balance(3, bob))])
         let found = try verify(folder, entitiesMax: entitiesMax)
         #expect(found.problems == [] && found.replayed == 2)
     }
 
-    @Test func `a state in other bytes that says the same is sound`() throws {
+    @Test func `an equal state with different bytes passes`() throws {
         let folder = Folder()
         try journal(folder, [("alice", balance(5, #"{ "balance" : 50 }"#)), ("bob", balance(3, bob))])
         #expect(try verify(folder).replayed == 2)
@@ -107,7 +107,7 @@ import Testing
     ]
 
     @Test(arguments: damages, [1_000_000, 1] as [Int64])
-    func `a state that its events do not make is named, whatever its checksum says`(
+    func `a state that contradicts its events is reported, even with a valid checksum`(
         damage: (alice: (UInt64, String)?, word: String), entitiesMax: Int64
     ) throws {
         let folder = Folder()
@@ -172,7 +172,7 @@ import Testing
         #expect(found.replayed == 0)
     }
 
-    @Test func `a view that shows something else is named, and others' views are not`() throws {
+    @Test func `a built-in view with wrong rows is reported, and users' views are not`() throws {
         let folder = Folder()
         try journal(folder, [("alice", balance(5, alice)), ("bob", balance(3, bob))])
         try folder.sql("CREATE VIEW mine AS SELECT 1")

@@ -31,7 +31,7 @@ import Testing
             fingerprint: 0, reply: [], recordedAt: WallTime(milliseconds: time))
     }
 
-    @Test func `events shows one row per committed event, as the contract says`() throws {
+    @Test func `the view events has one row per committed event, as documented`() throws {
         let folder = Folder()
         let file = try journal(folder)
         var log = LogMaker()
@@ -76,7 +76,7 @@ import Testing
         #expect(try folder.rows("SELECT count(*) FROM events") == ["4"])
     }
 
-    @Test func `events that are strange JSON, or none, hide no others`() throws {
+    @Test func `events with unusual or invalid JSON hide no others`() throws {
         let folder = Folder()
         let file = try journal(folder)
         var log = LogMaker()
@@ -126,7 +126,7 @@ import Testing
         try file.close()
     }
 
-    @Test func `timers shows when each is due and how it repeats`() throws {
+    @Test func `the view timers shows when each is due and how it repeats`() throws {
         let folder = Folder()
         let file = try journal(folder)
         var log = LogMaker()

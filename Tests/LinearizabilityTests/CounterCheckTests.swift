@@ -35,12 +35,12 @@ import Testing
         #expect(check.judge([operation(1, 1, 2, 6), unknown]) == .linearizable)
     }
 
-    @Test func `an increment by nothing is a read`() {
+    @Test func `an increment by zero acts as a read`() {
         #expect(check.judge([operation(2, 0, 1, 2), operation(0, 2, 3, 2), operation(1, 4, 5, 3)]) == .linearizable)
         #expect(kind([operation(2, 0, 1, 2), operation(0, 2, 3, 0)]) == .order)
     }
 
-    @Test func `reads of one value stand between its increment and the next`() {
+    @Test func `reads of a value are ordered between its increment and the next`() {
         let history = [
             operation(1, 0, 4, 1), operation(nil, 3, 9, 1), operation(nil, 2, 2, 0), operation(1, 8, 12, 2),
             operation(nil, 7, 10, 1), operation(nil, 9, 30, 2),
@@ -60,7 +60,7 @@ import Testing
         #expect(kind([operation(1, 0, 1, 1), operation(1, 2, 3, 3)]) == .unexplainedChange)
     }
 
-    @Test func `what was said not to have happened must not have`() {
+    @Test func `an increment that was reported as not committed must have no effect`() {
         var liar = operation(1, 0, 1, 1)
         liar.outcome = .notCommitted
         #expect(kind([liar, operation(nil, 2, 3, 1)]) == .unexplainedChange)
@@ -73,7 +73,7 @@ import Testing
         #expect(kind([unknown, operation(nil, 5, 6, 1), operation(1, 7, 8, 3)]) == .unexplainedChange)
     }
 
-    @Test func `nothing explains a change before it began`() {
+    @Test func `an increment cannot explain a change before it began`() {
         #expect(kind([operation(nil, 0, 3, 1), operation(1, 5, 6, nil)]) == .unexplainedChange)
     }
 

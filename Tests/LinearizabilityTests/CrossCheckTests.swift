@@ -15,7 +15,7 @@ import Testing
     }
 
     @Test(arguments: [[1], [1, 2, 5], [0, 1, 3], [2, 3, 4, 7]] as [[Int64]])
-    func `both judge alike`(amounts: [Int64]) {
+    func `the counter check and the general search agree`(amounts: [Int64]) {
         let search = LinearizationSearch()
         let check = CounterCheck()
         var seen: [Judgement: Int] = [:]
@@ -59,7 +59,7 @@ import Testing
         #expect(judgement(search.judge(maker.make(40))) == .open)
     }
 
-    @Test func `several amounts of unknown outcome fill gaps that one alone cannot`() {
+    @Test func `several increments of unknown outcome together can explain a gap`() {
         var history: [Operation] = []
         for amount in [7, 4, 4, 3] as [Int64] {
             history.append(
@@ -79,7 +79,7 @@ import Testing
         #expect(judgement(check.judge(history + [read(1)])) == .wrong)
     }
 
-    @Test func `fewer of a large amount make room for small ones`() {
+    @Test func `the check uses fewer large unknown increments if small ones fit`() {
         var history = [5, 5, 3, 3, 3, 3].map { (amount: Int64) in
             Operation(
                 entity: "c", action: .increment(by: amount), invoked: .zero, responded: .zero, outcome: .unknown)
@@ -89,7 +89,7 @@ import Testing
         #expect(CounterCheck().judge(history) == .linearizable)
     }
 
-    @Test func `a long history with many of unknown outcome is judged`() {
+    @Test func `a long history with many unknown outcomes is judged`() {
         var maker = HistoryMaker(seed: 3)
         maker.callers = 64
         #expect(CounterCheck().judge(maker.make(100_000)) == .linearizable)

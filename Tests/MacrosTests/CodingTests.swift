@@ -98,7 +98,7 @@ private enum Size: String, Codable { case small, large }
         #expect(try JSON.decode(Value.self, from: bytes) == value)
     }
 
-    @Test func `what a macro makes is what the compiler makes`() throws {
+    @Test func `macros produce the same JSON as Codable`() throws {
         for parcel in parcels {
             try check(parcel)
             try check(Step.packed(parcel))
@@ -161,7 +161,7 @@ private enum Size: String, Codable { case small, large }
         try compare(Counter.Balance(), Twin.Total.self)
     }
 
-    @Test func `only states of plain numbers are not tried before they are stored`() {
+    @Test func `only states of plain numbers skip the encoding check before they are stored`() {
         func isAlwaysStorable(_ type: any Entity.Type) -> Bool { type is any AlwaysStorable.Type }
         #expect(isAlwaysStorable(Account.self))
         #expect(!isAlwaysStorable(Shelf.self))

@@ -22,7 +22,7 @@ struct AddressTests {
     }
 
     @Test(arguments: ["0.0.0.0:0", "[::]:0"])
-    func `a node on every address of its machine tells others one that they can use`(_ listen: String) async throws {
+    func `a node that listens on all addresses advertises a reachable one`(_ listen: String) async throws {
         let node = try await Node.start(configuration("a", listen: listen), kinds: [Counter.self])
         try await node.waitUntilReady()
         let advertised = try #require(try await node.clusterMap().members.first).address.description
@@ -36,7 +36,7 @@ struct AddressTests {
     }
 
     @Test(arguments: ["0.0.0.0:7400", "[::]:7400", "0:7400", "[::ffff:0.0.0.0]:7400", "db1"])
-    func `what leads nobody to a node is not advertised`(_ address: String) async throws {
+    func `an unreachable address is not advertised`(_ address: String) async throws {
         var configuration = configuration("b")
         configuration.advertisedAddress = address
         let error = await #expect(throws: NodeError.self) { _ = try await Node.start(configuration) }
@@ -79,7 +79,9 @@ struct AddressTests {
         try? FileManager.default.removeItem(atPath: folder)
     }
 
-    @Test(arguments: 0..<4) func `seeds of which each names itself first found one cluster`(_ round: Int) async throws {
+    @Test(arguments: 0..<4) func `seeds that each list themselves first still found one cluster`(_ round: Int)
+        async throws
+    {
         let reservations = try (0..<3).map { _ in try PortReservation(NetworkAddress(host: "127.0.0.1", port: 0)) }
         let addresses = reservations.map { "127.0.0.1:\($0.port)" }
         for reservation in reservations { reservation.end() }

@@ -16,7 +16,7 @@ import Testing
         func attemptFailed(_ correlation: UInt64) {}
     }
 
-    @Test func `a caller that asks again at once takes nobody else's answer`() async throws {
+    @Test func `a caller that sends its next request at once never gets another caller's answer`() async throws {
         let threads = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = threads.next()
         let answered = try await loop.submit {

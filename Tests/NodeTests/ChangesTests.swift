@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func `a change's position is behind all entries that are dealt with, and no other`() async throws {
+    @Test func `a change's position covers exactly the entries that were delivered completely`() async throws {
         // The first shard's share of a batch ends within an entry. The batch continues with it after the other shards.
         let logs = MadeUpLogs(events: [4_000, 20, 20], inEntriesOf: 4)
         var seen: [(change: Seen, position: FeedPosition)] = []
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    @Test func `the next batch is on its way while the caller is at one, and no other`() async throws {
+    @Test func `exactly one batch is prefetched while the caller reads the current one`() async throws {
         let logs = MadeUpLogs(events: [30_000], inEntriesOf: 1)
         var changes = logs.counters.changes().makeAsyncIterator()
         _ = try await changes.next()
@@ -55,7 +55,7 @@ import Testing
         for _ in 1..<30_000 { _ = try await changes.next() }
     }
 
-    @Test func `a page without a shard that failed is not the last`() async throws {
+    @Test func `a page that lacks a failed shard is not marked as the last`() async throws {
         let questions = try await MadeUpLogs(events: [2, 2], inEntriesOf: 1, failing: 1).questions(about: Counter.kind)
         let page = try await questions.feed(.oldest, limit: 100, isFresh: true)
         #expect(page.events.count == 2 && page.hasMore)

@@ -23,7 +23,7 @@ import Testing
         return decision.reply
     }
 
-    @Test func `an acknowledgement moves each shard on, and none back`() throws {
+    @Test func `an acknowledgement moves positions forward, and never back`() throws {
         var record = ConsumerRecord()
         let lease = try take(ConsumerRecord.Open(feed: "account", reader: "a", start: nil), &record)
         #expect(lease == ConsumerRecord.Lease(number: 1, position: nil))
@@ -38,7 +38,7 @@ import Testing
         #expect(again.events.isEmpty, "what changes nothing is not recorded")
     }
 
-    @Test func `only the newest reader acknowledges, and the others are told who that is`() throws {
+    @Test func `only the newest reader can acknowledge, and the others learn which that is`() throws {
         var record = ConsumerRecord()
         _ = try take(ConsumerRecord.Open(feed: "account", reader: "a", start: "\(position([3]))"), &record)
         let second = try take(ConsumerRecord.Open(feed: "account", reader: "b", start: "\(position([9]))"), &record)
@@ -181,7 +181,7 @@ import Testing
             "the shards are divided \(alive)")
     }
 
-    @Test func `who works on one change for minutes keeps its shards, and who was silent is told that it is late`()
+    @Test func `a busy reader keeps its shards for minutes, and a silent one learns that it is late`()
         throws
     {
         let start = ContinuousClock.now
@@ -223,7 +223,7 @@ import Testing
         #expect(try isInTime(&one, at: 650))
     }
 
-    @Test func `a reader alone takes the name from those who share it, and they from it`() throws {
+    @Test func `an exclusive reader and shared readers take the name from each other`() throws {
         var record = ConsumerRecord()
         func take<C: Command<ConsumerRecord>>(_ command: C) throws -> C.Reply {
             let decision = try command.decide(record, in: Context(id: "mailer"))
@@ -271,7 +271,7 @@ private final class Seen: Sendable {
         await node.stop()
     }
 
-    @Test func `a reader goes on behind the change that was acknowledged last, wherever that was in a batch`()
+    @Test func `a reader resumes after the last acknowledged change, also within a batch`()
         async throws
     {
         try await run { node, counters in
@@ -296,7 +296,7 @@ private final class Seen: Sendable {
         }
     }
 
-    @Test func `the reader that loses its name is told, and moves nothing back`() async throws {
+    @Test func `a replaced reader gets an error, and cannot move the position back`() async throws {
         try await run { node, counters in
             for number in 1...6 { _ = try await counters["c\(number)"].send(Counter.Increment(by: 1)) }
             let (first, second) = (counters.changes(as: "sum"), counters.changes(as: "sum"))
@@ -319,7 +319,7 @@ private final class Seen: Sendable {
         }
     }
 
-    @Test func `what cannot be a consumer is refused, and leaves nothing`() async throws {
+    @Test func `an invalid consumer is refused, and nothing is stored`() async throws {
         try await run { node, counters in
             let table = node.consumers()
             let before = try await table.list()
@@ -356,7 +356,7 @@ private final class Seen: Sendable {
         mutating func apply(_ event: Int) {}
     }
 
-    @Test func `a reader that asks for nothing says that it is there, until nobody reads any more`() async throws {
+    @Test func `an idle reader sends heartbeats until reading ends`() async throws {
         try await run { node, counters in
             _ = try await counters["c"].send(Counter.Increment(by: 1))
             let reader = try await node.consumers().join(

@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(1)))
-    func `one that waits for what never comes has failed after a minute, and counts if it comes back after all`()
+    func `an attempt that hangs fails after a minute, and its late result still counts`()
         async throws
     {
         let gate = AsyncStream<Void>.makeStream()
@@ -57,7 +57,7 @@ import Testing
         #expect(await report(2) == .done)
     }
 
-    @Test(.timeLimit(.minutes(1))) func `one that is told to stop and does is reported once`() async throws {
+    @Test(.timeLimit(.minutes(1))) func `an attempt that ends when it is cancelled is reported once`() async throws {
         let stopped = Reports()
         try await begin { _, _ in
             defer { stopped.add(.done) }
@@ -69,7 +69,9 @@ import Testing
         #expect(reports.all.count == 1)
     }
 
-    @Test(.timeLimit(.minutes(1))) func `what a handler throws says when its effect is tried again`() async throws {
+    @Test(.timeLimit(.minutes(1))) func `the error that a handler throws decides when its effect is retried`()
+        async throws
+    {
         let ends: [(any Error, EffectEnd)] = [
             (Broken(), .failed("the printer is on fire")), (EffectFailure.givenUp("no"), .givenUp("no")),
             (

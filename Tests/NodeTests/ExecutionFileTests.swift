@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(arguments: [Execution.Step.command, .query, .load])
-    func `what was being executed is found by the next process, and by those that start soon after`(
+    func `the next process finds the last execution, as do those that start soon after`(
         step: Execution.Step
     ) throws {
         let folder = try folder()

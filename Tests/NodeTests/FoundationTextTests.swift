@@ -41,7 +41,7 @@ import Testing
         #expect(throws: JSONError.self) { try text(Date(timeIntervalSinceReferenceDate: .infinity)) }
     }
 
-    @Test func `any date comes back as it was`() throws {
+    @Test func `every date survives a round trip`() throws {
         var generator = RandomGenerator(seed: 7)
         for _ in 0..<20_000 {
             let interval =
@@ -111,7 +111,7 @@ import Testing
         struct Last: Query { func answer(_ visit: Visit) -> Date? { visit.last } }
     }
 
-    @Test func `schemas and the commands of clients say what is read`() throws {
+    @Test func `schemas and clients describe the text forms of Foundation's types`() throws {
         let schema = EntitySchema(Visit.self)
         #expect(
             schema.commands[0].body["properties"] == [

@@ -74,7 +74,8 @@ struct KindFormTests {
         #expect(found == expected, sourceLocation: place)
     }
 
-    @Test func `a new property goes to one node and back, to all and back, and replicas never differ`() async throws {
+    @Test func `a new property is rolled out and back, on one node and on all, and replicas never differ`() async throws
+    {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var nodes = [try await start(0, Basket.self)]
         for number in 1...2 { nodes.append(try await start(number, Basket.self, seeds: [nodes[0].address])) }

@@ -78,7 +78,7 @@ struct KindVersionTests {
 
     @Test
     func
-        `a kind that a rolling update takes away keeps all its copies, is served by who still runs it, and comes back with its data`()
+        `a kind that a rolling update removes keeps its replicas, is served while possible, and can return`()
         async throws
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -148,7 +148,7 @@ struct KindVersionTests {
     }
 
     @Test
-    func `an entity of which replicas come to different states is in quarantine until they agree and it is rebuilt`()
+    func `an entity whose replicas differ is quarantined until they agree and it is rebuilt`()
         async throws
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -131,7 +131,7 @@ struct LocalClusterTests {
         func answer(_ eventful: Eventful) -> Int { 0 }
     }
 
-    @Test func `are refused at the start, with the name`() async throws {
+    @Test func `duplicate and reserved names are refused at the start, and the error names them`() async throws {
         for (kind, name) in [(Twice.self, "total"), (Eventful.self, "events")] as [(any Entity.Type, String)] {
             let error = await #expect(throws: NodeError.self) {
                 _ = try await Node.start(NodeConfiguration(dataDirectory: "/nowhere/holdfast"), kinds: [kind])

@@ -59,7 +59,7 @@ struct RetentionTests {
         await node.stop()
     }
 
-    @Test func `a new replica takes in a checkpoint where the log is trimmed, and a retry there gets the first answer`()
+    @Test func `a new replica of a trimmed log installs a checkpoint, and a retry there gets the first answer`()
         async throws
     {
         let one = try await Node.start(configuration("one"))
@@ -164,7 +164,7 @@ struct RetentionTests {
         #expect(error?.code == .journal)
     }
 
-    @Test func `a tool that fetches a checkpoint in pieces costs no other caller its answer`() async throws {
+    @Test func `fetching a checkpoint in pieces does not lose other callers' answers`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let node = try await Node.start(configuration("one"))
         let counters = try await node.entities(Counter.self, shards: 1)
@@ -185,7 +185,9 @@ struct RetentionTests {
         #expect(try (response.decoded() as ClusterMap).node == node.id)
     }
 
-    @Test(arguments: [1_000_000, 100]) func `what a consumer has not read is kept, up to a bound`(unreadMax: Int)
+    @Test(arguments: [1_000_000, 100]) func `entries that a consumer has not read are kept, up to a bound`(
+        unreadMax: Int
+    )
         async throws
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }

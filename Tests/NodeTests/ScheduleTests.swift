@@ -76,13 +76,13 @@ import Testing
         ),
         ("0 0 * * *", "America/Havana", "2026-03-07T12:00:00Z", ["2026-03-08T05:00:00Z", "2026-03-09T04:00:00Z"]),
     ])
-    func `what the clocks pass over is due right after the gap, and what they show twice at the first`(
+    func `a time that daylight saving skips is due after the gap, and a repeated one only the first time`(
         cron: String, zone: String, start: String, due: [String]
     ) throws {
         #expect(try occasions(cron, zone, after: start, due.count) == due)
     }
 
-    @Test func `every occasion lies after the one before, whatever the clocks do`() throws {
+    @Test func `every occurrence is later than the one before, across clock changes`() throws {
         var generator = RandomGenerator(seed: 11)
         for zone in [
             "Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Africa/Casablanca", "Pacific/Apia",
@@ -129,7 +129,7 @@ import Testing
     }
 
     @Test(arguments: ["", "Berlin", "europe/berlin", "../../etc/passwd", "CEST"])
-    func `a zone that there is not is no UTC`(zone: String) {
+    func `an unknown time zone is refused, not treated as UTC`(zone: String) {
         let failure = #expect(throws: Failure.self) {
             _ = try Schedule(cron: "* * * * *", zone: zone).next(after: Moment(milliseconds: 0))
         }

@@ -69,11 +69,13 @@ extension ShardSettings: Remembering {}
         }
     }
 
-    @Test func `a program that relies on more keys by number starts, and is told the consequence`() async throws {
+    @Test func `a program that relies on a larger number of keys starts, with a warning about the consequence`()
+        async throws
+    {
         #expect(try await run(settings(keysMin: 200_000)).contains { $0.contains("applied twice") })
     }
 
-    @Test func `other values are named in a warning`() {
+    @Test func `ignored settings are named in a warning`() {
         let lower = settings(keysMin: 1, sessionsMax: 50_000)
         #expect(lower.keyWindowProblem(floor: FormatVersion.newest) == nil)
         #expect(lower.ignored == ["sessionsMax", "keysRememberedMin"] && settings().ignored.isEmpty)

@@ -89,12 +89,12 @@ struct StatusTests {
         #expect(status.olderNodes == nil)
     }
 
-    @Test func `a change that may have been made is not thrown as one that was not`() {
+    @Test func `a change that may have been made is not reported as undone`() {
         let response = Response.failed(RequestFailure(.unknown, .timedOut, "late"))
         #expect(throws: Failure(.outcomeUnknown, "late")) { try response.body() }
     }
 
-    @Test func `little space, a held log and the end of a certificate are problems`() {
+    @Test func `little free space, a blocked log and an expiring certificate are problems`() {
         func names(free: UInt64 = 1 << 30, isHeld: Bool = false, days: Int64 = 15) -> [String] {
             var disk = JournalHealth()
             (disk.freeBytes, disk.isWALHeld) = (free, isHeld)
@@ -106,7 +106,7 @@ struct StatusTests {
         #expect(names(days: 13) == ["certificate-expiring"] && names(days: -1) == ["certificate-expiring"])
     }
 
-    @Test func `a reader is behind by many entries or by a long time, and stopped by a lost position`() {
+    @Test func `a reader is reported if it lags by many entries or a long time, or has lost its position`() {
         func name(_ entries: UInt64, _ seconds: Int64, isConsumer: Bool = true, error: String? = nil) -> String? {
             ReaderLag(isConsumer: isConsumer, name: "a", kind: "b", entries: entries, seconds: seconds, error: error)
                 .problem(on: NodeID(1))?.name

@@ -28,7 +28,7 @@ import Testing
         return condition()
     }
 
-    @Test func `a loop that makes no turn is told, and one that does is not`() throws {
+    @Test func `the watchdog detects a stalled loop, and not a running one`() throws {
         let watchdog = watchdog()
         watchdog.start(nil)
         #expect(!watchdog.isStill)

@@ -61,13 +61,13 @@ import Testing
         ("Sun, 06 Nov 1994 08:49:37 GMT", 7), ("Sunday, 06-Nov-94 08:49:37 GMT", 7), ("Sun Nov  6 08:49:37 1994", 7),
         ("Sat, 05 Nov 1994 08:49:37 GMT", 1), ("Sun, 06 Nov 2094 08:49:37 GMT", 86_400),
     ])
-    func `the time in Retry-After is kept, whichever way it is written`(text: String, seconds: Int) {
+    func `Retry-After is respected, as seconds or as a date`(text: String, seconds: Int) {
         for status in [429, 503, 404] {
             #expect(end(status, text) as? EffectFailure == .later(.seconds(seconds)), "\(status)")
         }
     }
 
-    @Test(arguments: ["", "-5", "soon", "1.5", "٣"]) func `one that cannot be read changes nothing`(text: String) {
+    @Test(arguments: ["", "-5", "soon", "1.5", "٣"]) func `an unreadable Retry-After is ignored`(text: String) {
         #expect(end(503, text) as? WebhookRefusal == WebhookRefusal(status: 503))
     }
 }

@@ -17,7 +17,7 @@ import Testing
         return node
     }
 
-    @Test func `a cluster is backed up, and comes back from it as it was`() async throws {
+    @Test func `a cluster is restored from its backup unchanged`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let node = try await start("one")
         let counters = try await node.entities(Counter.self, shards: 3)

@@ -42,7 +42,7 @@ struct ClusterVerificationTests {
         return report
     }
 
-    @Test func `it names the entities whose states differ, and what makes them equal again`() async throws {
+    @Test func `verification names the entities whose states differ, and how to repair them`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let one = try await start("one", Basket<Sound>.self)
         try await one.waitUntilReady()

@@ -26,7 +26,7 @@ struct NodeReplacementTests {
         return (one, two, three)
     }
 
-    @Test func `a repair whose time is over after it has replaced the node has an unknown outcome`() async throws {
+    @Test func `a repair that times out after it has replaced the node has an unknown outcome`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let (one, two, three) = try await startThree()
         await three.stop()

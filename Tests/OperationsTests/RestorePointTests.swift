@@ -25,7 +25,7 @@ import Testing
         ([10, 3_610, 3_620, 30, 40, 50], 40, 6, 1, 2), ([3_610, 20, 3_630, 40], 25, 3, 2, 1),
         ([10, Int64.max, 20], 30, 5, 0, 1),
     ])
-    func `a shard comes back up to its last entry in time, and what is left out is counted`(
+    func `a shard is restored up to its last entry before the time, and later ones are counted`(
         times: [Int64], until: Int64, through: UInt64, leftOut: Int, ahead: Int
     ) {
         let point = point(times, until: until)
@@ -39,7 +39,7 @@ import Testing
         // It does not: the first record after it decides.
         ([50, 60], 9, 50), ([60, 50], 9, 50),
     ])
-    func `a trimmed shard comes back for every moment from its checkpoint on`(
+    func `a trimmed shard can be restored to any moment from its checkpoint on`(
         times: [Int64], checkpoint: UInt64, earliest: Int64
     ) {
         let point = point(times, until: 1_000, checkpoint: checkpoint, from: 10)

@@ -2,7 +2,7 @@ import HoldfastPrimitives
 import Testing
 
 @Suite struct Base64URLTests {
-    @Test func `what is written is read, whatever its length`() {
+    @Test func `bytes of any length survive a round trip`() {
         for count in 0..<70 {
             let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 97 &+ count) }
             #expect(Base64URL.decode(Base64URL.encode(bytes)) == bytes)
@@ -10,7 +10,8 @@ import Testing
         #expect(Base64URL.encode([0xFB, 0xFF, 0xFE]) == "-__-" && Base64URL.encode([0x66, 0x6F]) == "Zm8")
     }
 
-    @Test(arguments: ["A", "AB", "Zm9=", "a b", "é", "Zm9vA", "Zm8/", "Zm9"]) func `other texts are refused`(
+    @Test(arguments: ["A", "AB", "Zm9=", "a b", "é", "Zm9vA", "Zm8/", "Zm9"])
+    func `text that is not base64url is refused`(
         text: String
     ) {
         #expect(Base64URL.decode(text) == nil)

@@ -17,7 +17,7 @@ import Testing
     }
 
     @Test(arguments: [nil, session, .key(Array("jane-1".utf8))] as [RequestID?], [true, false])
-    func `its chain of checksums holds, and nothing of its content is there`(request: RequestID?, hasDetails: Bool)
+    func `a blanked record keeps the checksum chain, and none of its content`(request: RequestID?, hasDetails: Bool)
         throws
     {
         let first = Entry(
@@ -42,7 +42,7 @@ import Testing
             "it is blank already")
     }
 
-    @Test(arguments: [true, false]) func `damage to it is found`(hasDetails: Bool) throws {
+    @Test(arguments: [true, false]) func `damage to a blanked record is detected`(hasDetails: Bool) throws {
         let entry = Entry(
             following: 1, term: Term(1), index: LogIndex(1), type: .record,
             payload: record(Self.session, hasDetails: hasDetails).encoded())

@@ -8,7 +8,7 @@ import Testing
         ("0000-01-01T00:00:00Z", -62_167_219_200), ("0000-02-29T12:00:00Z", -62_162_078_400),
         ("9999-12-31T23:59:59Z", 253_402_300_799), ("1600-03-01T00:00:00Z", -11_670_912_000),
     ])
-    func `a time is the same in both directions`(text: String, seconds: Int64) {
+    func `a time survives a round trip through text`(text: String, seconds: Int64) {
         #expect(CalendarTime(text) == CalendarTime(seconds: seconds, fraction: []))
         #expect(CalendarTime(seconds: seconds, fraction: []).description == text)
     }
@@ -22,7 +22,7 @@ import Testing
         }
     }
 
-    @Test func `zones are counted in, and what is no time is refused`() {
+    @Test func `zone offsets are applied, and invalid times are refused`() {
         #expect(CalendarTime("2026-03-01t13:30:00.50+01:30") == CalendarTime(seconds: 1_772_366_400, fraction: [5, 0]))
         for text in [
             "", "2026-03-01", "2026-02-29T00:00:00Z", "2026-03-01T00:00:60Z", "2026-03-01T00:00:00",

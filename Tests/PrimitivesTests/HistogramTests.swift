@@ -2,7 +2,7 @@ import HoldfastPrimitives
 import Testing
 
 @Suite struct HistogramTests {
-    @Test func `a histogram counts what it is told`() {
+    @Test func `a histogram counts the values that are recorded`() {
         var histogram = Histogram(lowest: 1, buckets: 3)
         for quantity: Int64 in [-5, 0, 1, 2, 3, 4, 5, 8, 9, .max] { histogram.record(quantity) }
         #expect(histogram.counts == [4, 2, 2, 2])

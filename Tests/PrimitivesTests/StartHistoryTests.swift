@@ -11,7 +11,7 @@ import Testing
         return starts
     }
 
-    @Test func `a history has its own starts and those that a later process will have forgotten`() {
+    @Test func `a history contains its recent starts, and accepts those too old to be remembered`() {
         let starts = history(20)
         #expect(starts.count == 20)
         #expect(starts.process == process(20))
@@ -23,13 +23,13 @@ import Testing
         #expect(!starts.lacks(start: 4, of: process(99)))
     }
 
-    @Test func `nothing is lacking for whom nobody has met`() {
+    @Test func `no history lacks the start of a node that was never met`() {
         #expect(!StartHistory().lacks(start: 0, of: .zero))
         #expect(!history(3).lacks(start: 0, of: .zero))
         #expect(StartHistory().lacks(start: 1, of: process(1)))
     }
 
-    @Test func `an old copy is known by what it lacks, however often it is started`() {
+    @Test func `an old copy is recognized by its missing starts, however often it is started`() {
         let (start, process) = (UInt64(10), process(10))
         for count in 1...9 as ClosedRange<UInt64> {
             #expect(history(count).lacks(start: start, of: process), "\(count)")

@@ -14,7 +14,7 @@ import Testing
 
     #if os(Linux)
         /// A socket that a child process inherits keeps its port in use. NIO's sockets are inherited by default.
-        @Test func `a child has no file of this process, however many there are`() async throws {
+        @Test func `a child inherits no open file, however many there are`() async throws {
             let errors = NSTemporaryDirectory() + "/child-\(UUID().uuidString).err"
             defer { try? FileManager.default.removeItem(atPath: errors) }
             let files = [4, 1_100].map { fcntl(STDERR_FILENO, F_DUPFD, $0) }
@@ -32,7 +32,7 @@ import Testing
             for file in files where file >= 0 { #expect(!open.contains(file), "\(child.output)") }
         }
 
-        @Test func `a child has no file that another thread opens while it is started`() async throws {
+        @Test func `a child inherits no file that another thread opens while it starts`() async throws {
             let isDone = Atomic(false)
             defer { isDone.store(true, ordering: .relaxed) }
             Thread.detachNewThread {

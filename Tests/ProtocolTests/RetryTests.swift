@@ -7,7 +7,7 @@ import Testing
 @testable import HoldfastProtocol
 
 @Suite struct RetryTests {
-    @Test func `every attempt is the same command, marked`() {
+    @Test func `every retry sends the same command, marked as a retry`() {
         var program = Program()
         let call = program.begin(.increment())
         let first = program.command(call)
@@ -26,7 +26,7 @@ import Testing
     }
 
     /// The first copy may have reached a node that already knew the kind.
-    @Test func `a refusal that is not the shard's says nothing of an earlier attempt`() {
+    @Test func `a refusal that does not come from the shard leaves an earlier attempt's outcome unknown`() {
         for (code, outcome) in [
             (Failure.Code.unknownKind, RequestFailure.Outcome.unknown), (.quarantined, .unknown), (.conflict, .invalid),
             (.fatal, .invalid),
@@ -53,7 +53,7 @@ import Testing
         #expect(marks == [.first, .first, .afterLoss])
     }
 
-    @Test func `the answer to an earlier attempt is nobody's`() throws {
+    @Test func `a late answer to an earlier attempt is ignored`() throws {
         var program = Program()
         let call = program.begin(.increment())
         let first = try #require(program.sent.first).correlation
@@ -87,7 +87,7 @@ import Testing
         #expect(program.answers[call] == nil)
     }
 
-    @Test func `nothing happened if every attempt said so`() {
+    @Test func `a command is not committed if every attempt said so`() {
         var program = Program()
         let call = program.begin(.increment(), timeout: .milliseconds(300))
         while program.answers[call] == nil {
@@ -99,7 +99,7 @@ import Testing
     }
 
     @Test(arguments: [Response.unknown, nil])
-    func `after an attempt that may have taken effect the end is unknown`(response: Response?) {
+    func `the outcome is unknown after an attempt that may have taken effect`(response: Response?) {
         var program = Program()
         let call = program.begin(.increment(), timeout: .milliseconds(300))
         if let response { program.answer(call, response) } else { program.lose(call) }

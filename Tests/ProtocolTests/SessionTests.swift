@@ -6,7 +6,7 @@ import Testing
 @testable import HoldfastProtocol
 
 @Suite struct SessionTests {
-    @Test func `numbers count upwards, and only what everyone before has had is acknowledged`() {
+    @Test func `request numbers increase, and only an unbroken prefix of answered ones is acknowledged`() {
         var program = Program()
         let calls = (0..<4).map { _ in program.begin(.increment()) }
         #expect(calls.map { program.session($0)?.number } == [1, 2, 3, 4])
@@ -26,7 +26,7 @@ import Testing
 
     @Test
     func
-        `a command whose session is forgotten goes on at the epoch that the shard names, if it cannot have taken effect`()
+        `a command whose session expired continues in a new epoch, if it cannot have taken effect`()
         throws
     {
         var program = Program()
@@ -51,7 +51,7 @@ import Testing
         #expect(program.session(calls[4])?.opened == 3)
     }
 
-    @Test func `a shard that forgets every session is not asked without a pause`() {
+    @Test func `the client backs off from a shard that expires every session`() {
         var program = Program()
         let call = program.begin(.increment(), timeout: .seconds(5))
         var epoch: Int64 = 0

@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastProtocol
 
 @Suite struct ShardQueueTests {
-    @Test func `commands to each shard are numbered by themselves`() {
+    @Test func `commands are numbered separately for each shard`() {
         var program = Program()
         let (one, other) = (program.next(to: 1), program.next(to: 2))
         #expect(one?.number == 1)
@@ -14,7 +14,7 @@ import Testing
         #expect(program.next(to: 2)?.number == 2)
     }
 
-    @Test func `a call keeps its slot until the shell has taken its end`() {
+    @Test func `a call keeps its slot until its result has been collected`() {
         var program = Program()
         let first = program.begin(.increment())
         program.table.answered(program.sent[0].correlation, .done, now: program.now)
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `what waited for room is sent when there is some, in order`() throws {
+    @Test func `queued commands are sent in order once there is room`() throws {
         var program = Program()
         let calls = (0..<Session.openMax).map { _ in program.begin(.increment()) }
         let (first, second) = (program.begin(.increment()), program.begin(.increment()))

@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(
-        "Any other spelling is refused",
+        "Any other spelling of a configuration is refused",
         arguments: [
             "", "{}", #"{"voters":[1]}"#, #"{"voters":[1],"learners":[]} "#, #" {"voters":[1],"learners":[]}"#,
             #"{"voters":[1, 2],"learners":[]}"#, #"{"voters":[1,],"learners":[]}"#, #"{"voters":[,1],"learners":[]}"#,

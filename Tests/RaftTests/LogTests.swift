@@ -24,7 +24,8 @@ import Testing
         #expect(window.last.index == LogIndex(4))
     }
 
-    @Test("Trimming stops at the limit, and spares what is still of use within its bytes") func trimLimits() {
+    @Test("Trimming stops at the limit, and keeps entries that are still needed within its byte budget")
+    func trimLimits() {
         var window = window([1, 1, 1, 1])
         let each = Log.cost(window[LogIndex(1)])
         window.trim(through: LogIndex(3), unneeded: .zero, bytesMax: 2 * each)
@@ -35,7 +36,7 @@ import Testing
         #expect(window.isEmpty && window.bytes == 0 && window.last == window.base)
     }
 
-    @Test("After a cut the log ends before it, also if that empties the window") func truncate() {
+    @Test("A truncated log ends before the cut, even if that empties the window") func truncate() {
         var window = window([1, 1, 2])
         let end = window.checksum(at: LogIndex(1))
         window.truncate(from: LogIndex(2))
@@ -56,7 +57,7 @@ import Testing
         #expect(window.batch(from: LogIndex(5), entriesMax: 9, bytesMax: 1).entries.isEmpty)
     }
 
-    @Test("The newest entry of a term at most so great is found from any place") func newest() {
+    @Test("The newest entry up to a given term is found from any index") func newest() {
         let terms: [UInt64] = [1, 1, 3, 3, 3, 6, 6]
         for trimmed in 0...terms.count {
             var window = window(terms)
@@ -84,7 +85,7 @@ import Testing
         #expect(durability.index == LogIndex(5))
     }
 
-    @Test("An entry that was cut off and came back is not durable by its first life") func secondLife() {
+    @Test("An entry that was truncated and appended again needs a new flush to be durable") func secondLife() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
         durability.countOutput()  // 4 and 5
         let first = PersistencePoint(sequence: durability.sequence, lastIndex: LogIndex(5), incarnation: 1)
@@ -101,7 +102,7 @@ import Testing
         #expect(durability.index == LogIndex(5))
     }
 
-    @Test("A mark of another replica proves nothing, whatever its number") func otherReplica() {
+    @Test("A durability mark of another replica is ignored, whatever its number") func otherReplica() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
         durability.countOutput()
         for sequence: UInt64 in [1, 900] {
@@ -111,7 +112,7 @@ import Testing
         }
     }
 
-    @Test("A cut takes durability back at once") func cut() {
+    @Test("Truncation lowers the durable index at once") func cut() {
         var durability = Durability(index: LogIndex(9), incarnation: 1)
         durability.countTruncation(from: LogIndex(7))
         #expect(durability.index == LogIndex(6))

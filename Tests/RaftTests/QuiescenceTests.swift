@@ -75,7 +75,7 @@ import Testing
             })
     }
 
-    @Test("A follower that does not have all of it does not rest") func refuses() {
+    @Test("A follower that lacks entries does not rest") func refuses() {
         let follower = Subject(2, of: [1, 2, 3], terms: [1, 1], term: 1)
         #expect(follower.receive(.heartbeat(term: 1, commit: 1, rest: true), from: 1).said == ["1 alive term 1"])
         #expect(!follower.isQuiescent)
@@ -143,7 +143,7 @@ import Testing
                 && outputs.loads == [Outputs.EntryLoad(peer: NodeID(3), from: LogIndex(2), through: LogIndex(2))])
     }
 
-    @Test("Its leader's process gone: a resting follower campaigns after a short delay") func followerHinted() {
+    @Test("A resting follower campaigns soon after its leader's process is gone") func followerHinted() {
         let follower = restingFollower()
         follower.lost(3, at(9_000))
         #expect(follower.isQuiescent)
@@ -182,7 +182,7 @@ import Testing
         #expect(learner.isQuiescent && learner.deadline == .distantFuture)
     }
 
-    @Test("A group of one rests, too") func alone() {
+    @Test("A group with one member also rests") func alone() {
         let leader = resting([1])
         #expect(leader.deadline == .distantFuture)
         leader.propose("x")

@@ -43,7 +43,7 @@ import Testing
         #expect(raft.commit == LogIndex(1))
     }
 
-    @Test("Numbers that no log has are a fault, not a crash") func implausible() {
+    @Test("Impossible terms and indexes are a fault, not a crash") func implausible() {
         let raft = Subject(1, of: [1, 2, 3])
         #expect(raft.receive(.heartbeat(term: .max), from: 2).fault != nil)
         #expect(raft.receive(.append(term: 1, after: .max, of: 1), from: 2).fault != nil)
@@ -178,7 +178,7 @@ import Testing
         #expect(raft.role == .follower && raft.term == Term(7))
     }
 
-    @Test("§4.2.3 Anybody who hears a leader keeps it, and the leader keeps itself; not against a transfer")
+    @Test("§4.2.3 A leader, and a node that hears one, refuse votes except for a transfer")
     func sticky() {
         for isPreVote in [true, false] {
             let raft = Subject(1, of: [1, 2, 3])
@@ -212,7 +212,7 @@ import Testing
         #expect(raft.deadline >= at(191))
     }
 
-    @Test("Without a leader, a candidate with the lesser log makes the better one stand soon") func better() {
+    @Test("Without a leader, a candidate with a shorter log makes a better one campaign soon") func better() {
         let raft = Subject(1, of: [1, 2, 3], terms: [1, 1], term: 1)
         let before = raft.deadline
         raft.receive(.vote(term: 2, last: 2, of: 1, pre: true), from: 2, at(50))
@@ -248,7 +248,7 @@ import Testing
     }
 
     @Test(
-        "A replica rebuilt votes for no log shorter than its predecessor's, and waits to stand until its own is as long"
+        "A rebuilt replica neither votes for nor campaigns with a log shorter than its predecessor's"
     )
     func promise() {
         let promised = LogPosition(term: Term(2), index: LogIndex(5))

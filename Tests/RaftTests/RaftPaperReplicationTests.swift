@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test(
-        "§5.3 A follower without the entry before the first says where to probe next",
+        "§5.3 A follower that lacks the previous entry says where to probe next",
         arguments: [
             // Too short: its last entry.
             ([1, 1], 5, 1, 2, 1),
@@ -104,7 +104,7 @@ import Testing
         #expect(follower.persisted().said == ["3 matching 1 term 2"])
     }
 
-    @Test("One acknowledgement tells of all that one batch made durable") func oneAcknowledgement() {
+    @Test("One acknowledgement covers everything that one batch made durable") func oneAcknowledgement() {
         let follower = Subject(2, of: [1, 2, 3], term: 1)
         let entries = log([1, 1, 1])
         for index in 0..<3 {
@@ -127,7 +127,7 @@ import Testing
         #expect(follower.persisted().said == ["3 matching 3 term 3"])
     }
 
-    @Test("What is cut off again before it was handed to the disk never gets there") func gathered() {
+    @Test("Entries that are truncated before they were submitted never reach the disk") func gathered() {
         let follower = Subject(2, of: [1, 2, 3], terms: [1], term: 1)
         let outputs = follower.does { raft, outputs in
             let first = log([1, 2, 2])
@@ -171,13 +171,12 @@ import Testing
         #expect(follower.receive(.append(term: 3, after: 2, of: 2), from: 1).fault != nil)
     }
 
-    @Test("A leader that knows this node to hold more than it has is a fault: the journal is an old one") func amnesia()
-    {
+    @Test("A follower that has less than it acknowledged reports a fault: its journal is an old one") func amnesia() {
         let follower = Subject(2, of: [1, 2, 3], terms: [1, 1], term: 1)
         #expect(follower.receive(.heartbeat(term: 1, commit: 3), from: 1).fault != nil)
     }
 
-    @Test("A follower that has more committed than the leader has at all is a fault there") func lostByLeader() {
+    @Test("A follower that has committed more than the leader's log holds reports a fault") func lostByLeader() {
         let leader = Subject(1, of: [1, 2, 3])
         leader.lead()
         #expect(leader.receive(.matching(LogIndex(2), term: Term(1)), from: 2, at(2_000)).fault != nil)
@@ -343,7 +342,7 @@ import Testing
         #expect(node.raft.snapshotOffer(at: point(9, 3))?.term == Term(1))
     }
 
-    @Test("A checkpoint that failed to go out is asked for again, one that was lost is asked about")
+    @Test("A checkpoint that failed to send is requested again, and a lost one is probed for")
     func retriedSnapshot() {
         let leader = Subject(1, of: [1, 2], terms: [1, 1, 1], term: 1)
         leader.lead()

@@ -27,7 +27,7 @@ struct RandomRunTests {
         if environment["HOLDFAST_VERBOSE"] != nil { print(counts.sorted { $0.key < $1.key }) }
     }
 
-    @Test("Three nodes under every fault") func three() {
+    @Test("Three nodes keep Raft's invariants under every fault") func three() {
         run(
             [1, 2, 3], faults: RandomRun.Faults(),
             mustProvoke: [
@@ -37,22 +37,22 @@ struct RandomRunTests {
             ])
     }
 
-    @Test("Five nodes under every fault") func five() {
+    @Test("Five nodes keep Raft's invariants under every fault") func five() {
         run([1, 2, 3, 4, 5], faults: RandomRun.Faults(), mustProvoke: ["truncated", "two leaders", "recovered"])
     }
 
-    @Test("Two nodes, and one") func few() {
+    @Test("Groups of one and two nodes keep Raft's invariants") func few() {
         run([1, 2], faults: RandomRun.Faults(), mustProvoke: ["crash", "recovered"])
         run([1], faults: RandomRun.Faults(), mustProvoke: ["crash", "recovered"])
     }
 
-    @Test("Members change under every fault") func members() {
+    @Test("Raft's invariants hold while members change under every fault") func members() {
         run(
             [1, 2, 3], others: [4, 5], faults: RandomRun.Faults(changesMembers: true), steps: 6_000,
             mustProvoke: ["member change", "promotion", "leader removes itself", "wipe", "truncated", "recovered"])
     }
 
-    @Test("History is trimmed and members change") func trims() {
+    @Test("Raft's invariants hold while history is trimmed and members change") func trims() {
         run(
             [1, 2, 3], others: [4, 5], faults: RandomRun.Faults(changesMembers: true, trims: true), steps: 6_000,
             mustProvoke: ["trim", "snapshot", "member change", "wipe", "recovered"])

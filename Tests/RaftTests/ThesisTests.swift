@@ -15,7 +15,7 @@ import Testing
 
     // MARK: §3.10 Leadership transfer
 
-    @Test("§3.10 Unfit targets are refused") func unfitTargets() {
+    @Test("§3.10 Unsuitable targets of a transfer are refused") func unfitTargets() {
         func refusal(_ leader: Subject, _ target: UInt32) -> ChangeRefusal.Code? {
             var code: ChangeRefusal.Code?
             leader.does { raft, outputs in
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(
-        "§3.10 A campaign on request needs no PreVote and says so; a request of another term or by a stranger is none")
+        "§3.10 A requested campaign skips PreVote; a request of another term or from a stranger is ignored")
     func timeoutNow() {
         let target = Subject(2, of: [1, 2, 3], terms: [1], term: 1)
         target.receive(.heartbeat(term: 1), from: 1)
@@ -78,7 +78,7 @@ import Testing
         #expect(alone.change(.remove(NodeID(1))) == .lastVoter)
     }
 
-    @Test("§4.2.1 A learner votes only when it has caught up and is there") func catchUp() {
+    @Test("§4.2.1 A learner is promoted only when it has caught up and is alive") func catchUp() {
         var settings = RaftSettings()
         settings.promotionLagMax = 2
         let leader = Subject(1, of: [1], settings: settings)
@@ -154,7 +154,7 @@ import Testing
         #expect(leader.commit == LogIndex(2))
     }
 
-    @Test("§4.1 A follower takes a configuration up with its entry, and back when that is cut")
+    @Test("§4.1 A follower adopts a configuration with its entry, and reverts if that is truncated")
     func followerConfiguration() {
         let follower = Subject(2, of: [1, 2, 3], term: 1)
         let smaller = Configuration(voters: [NodeID(1), NodeID(2)])
@@ -190,7 +190,7 @@ import Testing
         #expect(leader.deadline == .distantFuture)
     }
 
-    @Test("§4.2.2 Figure 4.6: until its removal is committed, a node stands, with no vote of its own")
+    @Test("§4.2.2 Figure 4.6: a node campaigns until its removal is committed, but its own vote does not count")
     func uncommittedRemoval() {
         let smaller = Configuration(voters: [NodeID(2)])
         let change = Entry(
@@ -216,7 +216,7 @@ import Testing
         #expect(node.role == .leader)
     }
 
-    @Test("A replica that was removed and added again is not believed by its earlier answers") func earlierLife() {
+    @Test("Earlier answers of a replica that was removed and added again are ignored") func earlierLife() {
         let leader = serving([1, 2], learners: [3])
         leader.change(.remove(NodeID(3)))
         leader.settle(with: [2])
@@ -246,7 +246,7 @@ import Testing
         #expect(leader.role == .follower && leader.leader == nil && leader.deadline >= at(4_400))
     }
 
-    @Test("A leader with learners only needs nobody") func learnersOnly() {
+    @Test("A leader whose only peers are learners stays leader without their answers") func learnersOnly() {
         let leader = serving([1], learners: [2])
         leader.tick(at(2_600))
         leader.tick(at(3_200))

@@ -62,7 +62,7 @@ import Testing
         #expect(try await one.writer.read { try $0.sums() } == feed.sums)
     }
 
-    @Test func `nobody writes into rows that were rebuilt meanwhile`() async throws {
+    @Test func `a stale writer cannot write into rows that were rebuilt meanwhile`() async throws {
         let (old, new) = (try open(), try open("new.db"))
         for file in [old, new] { _ = try await file.position(of: "counter", from: feed.beginning) }
         #expect(try await old.replace(with: new))
@@ -108,7 +108,7 @@ import Testing
         #expect(try await file.stoppedShards(of: "counter").isEmpty)
     }
 
-    @Test func `a person may leave out a change that cannot be applied`() async throws {
+    @Test func `an operator can skip a change that cannot be applied`() async throws {
         let projection = fragile()
         let file = try open()
         _ = try await file.position(of: "counter", from: feed.beginning)
@@ -122,7 +122,7 @@ import Testing
         #expect(try await file.writer.read { try $0.sums() } == ["e01": 6, "e11": 5, "e21": 6])
     }
 
-    @Test func `a full disk is no fault of a change`() async throws {
+    @Test func `a full disk is not blamed on a change`() async throws {
         let projection = Projection("sums", makeTables: Projection.sums.makeTables).following(Counter.self) { _, _ in
             throw DatabaseError(resultCode: .SQLITE_FULL)
         }
@@ -135,7 +135,7 @@ import Testing
         #expect(try await file.position(of: "counter", from: feed.beginning) == start)
     }
 
-    @Test func `a database of somebody else is left alone`() async throws {
+    @Test func `another program's database is left alone`() async throws {
         let other = try DatabaseQueue(path: folder.path + "/sums.db")
         try await other.write { try $0.execute(sql: "CREATE TABLE theirs(x)") }
         #expect(throws: ModelFault.self) { try open() }

@@ -167,7 +167,7 @@ struct PostgreSQLTests {
         store.close()
     }
 
-    @Test func `an error that the code for the tables has caught is said`() async throws {
+    @Test func `an error that the code for the tables has caught is still reported`() async throws {
         let careless = PostgreSQLProjection("sums") { database in
             try PostgreSQLProjection.makeTables(database)
             try? database.execute("CREATE EXTENSION no_such_thing")
@@ -204,7 +204,7 @@ struct PostgreSQLTests {
         store.close()
     }
 
-    @Test func `who reads does not notice that the server was started again`() async throws {
+    @Test func `readers do not notice a restart of the server`() async throws {
         try await open().close()
         let reader = SchemaReader(schema: "sums", address: server.address)
         #expect(try await reader.read { try $0.sums() } == [:])
@@ -213,7 +213,7 @@ struct PostgreSQLTests {
     }
 
     /// Of a statement that runs, nothing is on the way: only such questions tell that the server's machine has vanished.
-    @Test func `a connection soon asks whether the server is still there, or when its address says`() async throws {
+    @Test func `a connection sends keepalives early, unless its address sets them`() async throws {
         let port = try freePort()
         server.kill()
         try server.start(port: port)
@@ -346,7 +346,7 @@ struct PostgreSQLTests {
         }
     }
 
-    @Test func `another version makes the rows again, with the rights on them, unless others need the old ones`()
+    @Test func `a new version rebuilds the rows and keeps their grants, unless other objects depend on them`()
         async throws
     {
         try await folder.withNode { node, counters in
@@ -386,7 +386,7 @@ struct PostgreSQLTests {
         }
     }
 
-    @Test func `a person sees where a shard waits, and a schema that is dropped is rebuilt`() async throws {
+    @Test func `an operator sees where a shard is blocked, and a dropped schema is rebuilt`() async throws {
         let all = PostgreSQLReadModels([Self.fragile], in: server.address)
         try await folder.withNode { node, counters in
             #expect(try await all.standings().map(\.version) == [nil])
@@ -417,7 +417,7 @@ struct PostgreSQLTests {
         try PostgreSQLProjection.add(change, database)
     }
 
-    @Test func `rows of an erased entity go`() async throws {
+    @Test func `rows of an erased entity are deleted`() async throws {
         let sums = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(
             Counter.self, erased: { try $0.deleteRows(of: "sums", in: $1) }, apply: PostgreSQLProjection.add)
         try await folder.withNode { node, counters in
@@ -430,7 +430,7 @@ struct PostgreSQLTests {
         }
     }
 
-    @Test func `what cannot be used is said`() async throws {
+    @Test func `an empty projection is refused, and an unreachable server is logged`() async throws {
         try await folder.withNode { node, _ in
             #expect(throws: Failure.self) {
                 try PostgreSQLReadModel(PostgreSQLProjection("x") { _ in }, in: "", of: node)

@@ -18,7 +18,7 @@ import Testing
 
     private var models: String { folder.path + "/models" }
 
-    @Test func `who waits for a receipt reads his own write`() async throws {
+    @Test func `a caller that waits for its receipt reads its own write`() async throws {
         try await folder.withNode { node, counters in
             let model = try ReadModel(.sums, in: models, of: node)
             try await running(model) {
@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    @Test func `rows of an erased entity go, and what comes again under its id stays`() async throws {
+    @Test func `rows of an erased entity are deleted, and rows of its reused id stay`() async throws {
         let sums = Projection("forgetful") { database in
             try database.execute(sql: "CREATE TABLE sums(id TEXT PRIMARY KEY, sum INTEGER NOT NULL)")
         }
@@ -107,7 +107,7 @@ import Testing
         }
     }
 
-    @Test func `another version of the projection makes the rows again, which are swapped in when they are whole`()
+    @Test func `a new version of the projection rebuilds the rows, and swaps them in when complete`()
         async throws
     {
         try await folder.withNode { node, counters in
@@ -171,7 +171,7 @@ import Testing
 
     private struct Broken: Error {}
 
-    @Test func `a person is shown where a shard waits, and may leave that out, or have the rows rebuilt`()
+    @Test func `an operator sees where a shard is blocked, and can skip the change or rebuild the rows`()
         async throws
     {
         try await folder.withNode { node, counters in

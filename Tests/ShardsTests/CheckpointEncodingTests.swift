@@ -23,7 +23,7 @@ struct CheckpointEncodingTests {
         return checkpoint
     }
 
-    @Test("what is written is read back")
+    @Test("a checkpoint survives a round trip")
     func roundTrip() throws {
         let sample = try Self.sample()
         #expect(sample.sessionsRemoved == [1])
@@ -38,7 +38,7 @@ struct CheckpointEncodingTests {
         #expect(copy.encoded() == sample.encoded())
     }
 
-    @Test("what is cut short, too long or of another version is refused")
+    @Test("a checkpoint that is truncated, too long or of another version is refused")
     func truncated() throws {
         let bytes = try Self.sample().encoded()
         for count in 0..<bytes.count {
@@ -48,7 +48,7 @@ struct CheckpointEncodingTests {
         #expect(throws: MalformedBytes.self) { try ShardCheckpoint(encoded: [5] + bytes.dropFirst()) }
     }
 
-    @Test("no damage makes it trap")
+    @Test("no damage to a checkpoint causes a trap")
     func damaged() throws {
         let bytes = try Self.sample().encoded()
         var random = RandomGenerator(seed: 11)

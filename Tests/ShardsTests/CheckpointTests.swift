@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Checkpoints and loading")
 struct CheckpointTests {
-    @Test("a checkpoint has what changed since the last, with the place in the log that it stands at")
+    @Test("a checkpoint has the changes since the last one, and its position in the log")
     func content() throws {
         var leader = try Leader()
         _ = try leader.run(.increment("alice", by: 10))

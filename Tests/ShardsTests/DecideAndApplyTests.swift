@@ -20,7 +20,7 @@ struct DecideAndApplyTests {
         #expect(record.recordedAt == WallTime(milliseconds: 99))
     }
 
-    @Test("a committed command answers with its reply and where it stands")
+    @Test("a committed command answers with its reply and its position")
     func applied() throws {
         var leader = try Leader()
         _ = try leader.run(.increment(by: 10))
@@ -191,7 +191,7 @@ struct DecideAndApplyTests {
         #expect(leader.log.last == LogIndex(1))
     }
 
-    @Test("what is decided and not put into the log leaves no trace")
+    @Test("a decision that is not appended to the log leaves no trace")
     func abandoned() throws {
         var leader = try Leader()
         guard case .propose = leader.replica.machine.submit(.increment(by: 1, .request(1)), wall: .zero) else {

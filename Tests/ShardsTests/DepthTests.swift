@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test(arguments: ["keep", "refuse", "reply", "tell", "later", "perform"], 56...66)
-    func `a value that is let in passes through followers and checkpoints`(_ command: String, depth: Int) throws {
+    func `every accepted value can be read by followers and from checkpoints`(_ command: String, depth: Int) throws {
         var leader = try Leader(KindRuntime(Deep.self))
         leader.replica.machine.beginWork(clusterHash: 7)
         var follower = try Replica(KindRuntime(Deep.self))

@@ -191,7 +191,7 @@ import Testing
         return (replica, log)
     }
 
-    @Test mutating func `an id that was used again keeps its new life, with its records without events`() throws {
+    @Test mutating func `a reused id keeps its new history, including its records without events`() throws {
         try run("back")
         try erase()
         for name in ["stop", "back", "stop", "back"] { try run(name, key: name == "stop" ? "\(leader.log.last)" : nil) }
@@ -204,7 +204,7 @@ import Testing
     }
 
     @Test(arguments: ["back", "stop"])
-    mutating func `a second life that was erased after the backup is not restored`(name: String) throws {
+    mutating func `a reused id that was erased again after the backup is not restored`(name: String) throws {
         try run("back")
         try erase()
         try run(name, key: "k")

@@ -29,7 +29,7 @@ import Testing
         #expect(try leader.replica.ask("alice").json == "11")
     }
 
-    @Test func `what is proposed and not yet committed counts`() throws {
+    @Test func `the expected revision includes proposals that are not committed yet`() throws {
         var leader = try Leader()
         try leader.send(.increment(by: 10))
         guard case .answer(let answer, let after) = try leader.send(increment(by: 1, at: 0)) else {
@@ -52,7 +52,7 @@ import Testing
         #expect(try leader.send(increment(by: 10, at: 0, id, isRetry: true)) == .done(first))
     }
 
-    @Test func `a mismatch is recorded where another copy may come, so that none takes effect after it was told`()
+    @Test func `a mismatch is recorded if a duplicate may arrive, so that none takes effect later`()
         throws
     {
         for (id, isRetry) in [(RequestID.key("k"), false), (.key("l"), true), (.request(1), true)] {

@@ -12,7 +12,8 @@ import Testing
         }
     }
 
-    @Test func `it is what was committed since, also while the next checkpoint is being written`() throws {
+    @Test func `the changed entities are those committed since the checkpoint, also while the next is written`() throws
+    {
         var leader = try Leader()
         _ = try leader.run(.increment("a", by: 1))
         _ = try leader.run(.increment("b", by: 1))
@@ -51,7 +52,7 @@ import Testing
         #expect(!isHidden(97, at: 1))
     }
 
-    @Test func `a state of an earlier version is known as such`() throws {
+    @Test func `a listed state of an earlier version is marked as such`() throws {
         struct Second: Entity {
             static let kind = "counter"
             static let version: UInt32 = 2

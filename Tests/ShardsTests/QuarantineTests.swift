@@ -222,7 +222,7 @@ struct QuarantineTests {
         #expect(try leader.replica.ask("m", "lines").json == #"["x"]"#)
     }
 
-    @Test("a lost state is not taken for one, even by a type that reads null")
+    @Test("a lost state is never decoded, even by a type that accepts null")
     func lostState() throws {
         var leader = try Leader(KindRuntime(Gauge.self))
         _ = try leader.run(.note("g", "add", #"{"amount":1e308}"#))
@@ -259,12 +259,12 @@ struct EventArrayTests {
         #expect(EventArray.count(Array(text.utf8)) == count)
     }
 
-    @Test("what is no array has no count", arguments: ["", "[", "]", "{}", "[[]", #"["]"#, "[}]"])
+    @Test("JSON that is not an array has no count", arguments: ["", "[", "]", "{}", "[[]", #"["]"#, "[}]"])
     func noArray(_ text: String) {
         #expect(EventArray.count(Array(text.utf8)) == nil)
     }
 
-    @Test func `an only element is told from several, wherever the comma stands`() {
+    @Test func `an array with one element is distinguished from a longer one, wherever the comma is`() {
         func only(_ text: String) -> [UInt8]? { EventArray.onlyElement(of: Array(text.utf8)) }
         for before in (1...36).map({ String(repeating: "1", count: $0) }) {
             #expect(only("[\(before)]") == Array(before.utf8))

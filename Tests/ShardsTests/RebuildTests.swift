@@ -28,7 +28,7 @@ import Testing
         replica.machine.ask(entity: Array("alice".utf8), query: "balance", payload: [], on: .newest)
     }
 
-    @Test func `its events are asked for, and make it`() throws {
+    @Test func `an unreadable state is rebuilt from events`() throws {
         var (replica, request) = try asked()
         #expect(request.isRebuild)
         try replica.machine.loaded(request, LoadResult(state: Self.events))
@@ -59,7 +59,7 @@ import Testing
         #expect(replica.machine.partlyRebuilt.isEmpty)
     }
 
-    @Test func `a part that crashes a process is not applied, nor what follows on it`() throws {
+    @Test func `a part that crashes a process is not applied, nor are later parts`() throws {
         var (replica, request) = try asked()
         try replica.machine.loaded(
             request, LoadResult(state: Self.part(#"[{"incremented":{"by":2}}]"#), isPart: true), isFatal: true)
@@ -69,7 +69,7 @@ import Testing
         #expect(replica.machine.newestRevision(of: Array("alice".utf8)) == 2)
     }
 
-    @Test func `a program without the kind keeps up, and the kind goes on where it comes back`() throws {
+    @Test func `a program without the kind keeps replicating, and serves it again once the kind returns`() throws {
         var leader = try Leader()
         _ = try leader.run(.increment(by: 2))
         var replica = try Replica(KindRuntime(absent: Counter.kind))
@@ -91,7 +91,7 @@ import Testing
         #expect(ask(&replica).json == "5")
     }
 
-    @Test func `a state that can be read is rebuilt once the journal has it, and what comes meanwhile is added`()
+    @Test func `a readable state is rebuilt once the journal has it, and includes events that arrive meanwhile`()
         throws
     {
         var leader = try Leader()
@@ -121,7 +121,7 @@ import Testing
         #expect(try follower.image().entities[alice]?.revision == 3)
     }
 
-    @Test func `nobody is told the state of an entity in quarantine until other code serves, or an operator ends it`()
+    @Test func `a quarantined state is not served until other code takes over, or an operator releases it`()
         throws
     {
         var leader = try Leader()

@@ -15,7 +15,7 @@ struct SessionEpochTests {
     }
 
     @Test(
-        "a session begins at a epoch that the shard has given, whatever the wire says",
+        "a session begins only at an epoch that the shard has issued",
         arguments: [2, 1_700_000_000_000, .max - 1, .max, .min] as [Int64])
     func strange(epoch: Int64) throws {
         var leader = try Leader()
@@ -28,7 +28,7 @@ struct SessionEpochTests {
         #expect(begin(&leader, 2, at: 1).isProposal)
     }
 
-    @Test("a client that was forgotten goes on behind all others, at each replica and after each restart")
+    @Test("an expired client continues in a newer epoch, at each replica and after each restart")
     func next() throws {
         var leader = try Leader(settings: SessionTests.settings { $0.memory.sessionsMax = 1 })
         for client in 1...5 as ClosedRange<UInt64> {
@@ -42,7 +42,7 @@ struct SessionEpochTests {
         }
     }
 
-    @Test("a client's clock is no epoch")
+    @Test("a client's clock cannot set the epoch")
     func clocks() throws {
         var leader = try Leader()
         let (now, hour): (Int64, Int64) = (1_700_000_000_000, 3_600_000)
@@ -52,7 +52,7 @@ struct SessionEpochTests {
         #expect(begin(&leader, 1, at: now, wall: now).code == .sessionExpired)
     }
 
-    @Test("a shard that has taken the last epoch there is says so without an overflow")
+    @Test("a shard at the maximum epoch reports an error instead of overflowing")
     func last() throws {
         let table = SessionTable(settings: ShardSettings(), restored: [], forgottenOpened: .max)
         #expect(table.nextEpoch == .max)

@@ -127,7 +127,7 @@ struct SessionTests {
         #expect(try leader.replica.ask("alice").json == "2")
     }
 
-    @Test("of two replies to one request the first stands")
+    @Test("of two replies to one request the first is kept")
     func firstStands() {
         var table = SessionTable(settings: ShardSettings(), restored: [], forgottenOpened: .min)
         let request = SessionRequest(client: 1, opened: 1, number: 4, acknowledgedBelow: 2)
@@ -195,7 +195,7 @@ struct KeyTests {
         #expect(leader.replica.journal.keysForgottenThrough == LogIndex(5))
     }
 
-    @Test("clocks that go back or astray do not shorten the count")
+    @Test("wrong or backward clocks do not make keys expire early")
     func clocks() throws {
         var leader = try Leader(settings: Self.settings)
         let times: [Int64] = [.max, .min, 0, 5, .max, 7, 9]

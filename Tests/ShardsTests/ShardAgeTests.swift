@@ -16,7 +16,7 @@ import Testing
     static func key(_ number: Int) -> RequestID { .key("k\(number)") }
 
     /// Otherwise, if one owner's clock is minutes ahead, a retry under the next owner takes effect again.
-    @Test func `a wall clock that steps makes no key forgotten`() throws {
+    @Test func `a step of the wall clock does not expire keys`() throws {
         var leader = try Leader(settings: Self.settings)
         let hours: [Int64] = [0, 11 * 60_000, 24 * 3_600_000, .max, .min, 0]
         for number in 0..<40 {
@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    @Test func `a shard's age goes on under its next owner from where the log left it`() throws {
+    @Test func `a shard's age continues from the log under its next owner`() throws {
         var leader = try Leader(settings: Self.settings)
         _ = try leader.run(.increment(by: 1), at: .zero + .seconds(1_000))
         _ = try leader.run(.increment(by: 1), at: .zero + .seconds(1_300))
@@ -50,7 +50,7 @@ import Testing
 
     /// Otherwise a shard that has reached its limit of keys refuses all commands with keys forever, as only new entries
     /// make it forget old keys.
-    @Test func `a shard with no room for keys makes room by an entry of its own as soon as some are due`() throws {
+    @Test func `a shard that is full of keys writes an entry to expire them as soon as some are due`() throws {
         var settings = Self.settings
         settings.keysMax = 12
         var leader = try Leader(settings: settings)
@@ -78,7 +78,7 @@ import Testing
         #expect(try refusal(after: 600) == nil)
     }
 
-    @Test func `keys recorded before there was an age are remembered for the whole time from its first entry on`()
+    @Test func `keys recorded before shards had an age get a full window from the first entry with one`()
         throws
     {
         var leader = try Leader(settings: Self.settings)

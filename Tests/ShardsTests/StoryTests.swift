@@ -65,7 +65,7 @@ import Transcripts
         #expect(Self.transcripts.difference(story.lines.joined(separator: "\n"), "exactly-once") == nil)
     }
 
-    @Test func `refusals change nothing, and are recorded where a copy may come late`() throws {
+    @Test func `refusals change nothing, and are recorded if a duplicate may arrive late`() throws {
         var story = try Story()
         try story.send("increment alice by the largest number", .increment(by: .max, .request(1)))
         try story.commit()

@@ -12,25 +12,25 @@ import Testing
         return command
     }
 
-    @Test func `a command whose owner was lost is tried before it is decided`() throws {
+    @Test func `a command whose owner was lost gets a trial before it is decided`() throws {
         var leader = try Leader()
         #expect(try leader.send(afterLoss(.request(1))) == .mustBeTried)
         #expect(try leader.run(afterLoss(.request(1)), trial: .survived)?.outcome.text == "10")
     }
 
-    @Test func `a command that was lost on its way, or is new, is not tried`() throws {
+    @Test func `a command that was lost on its way, or is new, gets no trial`() throws {
         var leader = try Leader()
         #expect(try leader.send(.increment(by: 1, .request(1))).isProposal)
         #expect(try leader.send(.increment(by: 1, .request(2), isRetry: true)).isProposal)
     }
 
-    @Test func `what an earlier owner has recorded is answered and not tried`() throws {
+    @Test func `a command that an earlier owner recorded is answered without a trial`() throws {
         var leader = try Leader()
         let first = try #require(try leader.run(.increment(by: 10, .request(1))))
         #expect(try leader.send(afterLoss(.request(1))) == .done(first))
     }
 
-    @Test func `a command that may have been with a lost process is tried, whatever its caller knows`() throws {
+    @Test func `a command that a lost process may have executed gets a trial, whatever its caller says`() throws {
         var leader = try Leader()
         var command = CommandRequest.increment(by: 10, .request(1))
         command.isDoubtful = true

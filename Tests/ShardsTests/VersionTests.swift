@@ -101,7 +101,7 @@ private struct FailingBasket: Entity {
         return second
     }
 
-    @Test func `newer code rebuilds it from its events, and keeps that`() throws {
+    @Test func `newer code rebuilds an old state from its events, and stores the result`() throws {
         var leader = try old()
         try leader.replica.restart(KindRuntime(NewBasket.self))
         let request = try rebuild(&leader.replica)
@@ -116,7 +116,7 @@ private struct FailingBasket: Entity {
 
     @Test
     func
-        `what nobody asks for is rebuilt as well, by its events or the author's function, and counts as done once it is written`()
+        `unused entities are also rebuilt, by events or the upgrade function, and count as done once written`()
         throws
     {
         for kind in [KindRuntime(NewBasket.self), KindRuntime(UpgradedBasket.self)] {
@@ -133,7 +133,7 @@ private struct FailingBasket: Entity {
         }
     }
 
-    @Test func `what is erased is not rebuilt`() throws {
+    @Test func `an erased entity is not rebuilt`() throws {
         var leader = try old()
         #expect(try leader.erase("b") == nil)
         try leader.commit()
@@ -147,7 +147,7 @@ private struct FailingBasket: Entity {
         #expect(try leader.replica.made().entities.isEmpty)
     }
 
-    @Test func `without events and without an upgrade it is in quarantine, and the reason says what helps`() throws {
+    @Test func `an old state with neither events nor an upgrade is quarantined, with advice`() throws {
         var leader = try old()
         try leader.replica.restart(KindRuntime(NewBasket.self))
         let request = try rebuild(&leader.replica)
@@ -157,7 +157,7 @@ private struct FailingBasket: Entity {
         #expect(failure.message.contains("made by version 1") && failure.message.contains("`upgrade`"))
     }
 
-    @Test func `an upcast that throws puts the entity in quarantine with its words`() throws {
+    @Test func `an upcast that throws quarantines the entity with the error's message`() throws {
         var leader = try old()
         let stored = events(leader)
         try leader.replica.restart(KindRuntime(FailingBasket.self))
@@ -169,7 +169,7 @@ private struct FailingBasket: Entity {
             "\(failure.message)")
     }
 
-    @Test func `the author's function takes it on`() throws {
+    @Test func `the upgrade function converts an old state`() throws {
         var leader = try old()
         try leader.replica.restart(KindRuntime(UpgradedBasket.self))
         guard case .needs(let first) = ask(&leader.replica) else { throw Unexpected("nothing is to be loaded") }
@@ -209,7 +209,7 @@ private struct FailingBasket: Entity {
     }
 
     @Test(arguments: ["", "{", "{}x", #"{"1"}"#, #"{"x":[1]}"#, #"{"1":[1}"#])
-    func `what is no list of events is refused`(text: String) {
+    func `JSON that is not a list of events is refused`(text: String) {
         #expect(EventRun.runs(Array(text.utf8)) == nil)
     }
 }

@@ -113,7 +113,9 @@ import Testing
 
     /// Swift calls the two ids equal.
     @Test(arguments: [["jos\u{e9}", "jose\u{301}"], ["jose\u{301}", "jos\u{e9}"]])
-    mutating func `ids with other bytes have their own timers, and older entries keep their meaning`(ids: [String])
+    mutating func `ids that differ only in their bytes have their own timers, and older entries keep their meaning`(
+        ids: [String]
+    )
         throws
     {
         var old = leader
@@ -134,13 +136,13 @@ import Testing
         #expect(old.replica.machine.allWork.map { Array($0.entity.utf8) } == [Array(ids[1].utf8)])
     }
 
-    @Test mutating func `ids with other bytes are quarantined and released apart`() throws {
+    @Test mutating func `ids that differ only in their bytes are quarantined and released separately`() throws {
         let ids = ["jos\u{e9}", "jose\u{301}"]
         leader.replica.machine.perform(ids.map(Action.quarantine) + [.release(ids[0])], of: [], at: .zero)
         #expect(leader.replica.machine.quarantines == [Array(ids[1].utf8)])
     }
 
-    @Test mutating func `messages of ids with other bytes do not wait for each other`() throws {
+    @Test mutating func `messages of ids that differ only in their bytes do not wait for each other`() throws {
         for id in ["jos\u{e9}", "jose\u{301}"] { try run("pay", on: id) }
         #expect(leader.replica.machine.takeWork(at: .zero, wall: .zero).count == 2)
     }

@@ -58,7 +58,7 @@ import Testing
         #expect(simulation.generator == before)
     }
 
-    @Test func `readers are told the committed log, without a gap, and come to its end`() {
+    @Test func `readers get the committed log without a gap, and reach its end`() {
         for seed in 1...25 as ClosedRange<UInt64> {
             let report = Simulation(seed: seed, readers: 2).run()
             #expect(report.violation == nil, "seed \(seed), with 2 readers")
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `a short campaign commits, judges and provokes`() {
+    @Test func `a short campaign passes, with over a thousand commits and checked operations`() {
         var campaign = Campaign()
         for seed in 1...20 as ClosedRange<UInt64> { campaign.add(Simulation(seed: seed).run()) }
         #expect(campaign.passed, "\(campaign.failures.map(\.seed))")

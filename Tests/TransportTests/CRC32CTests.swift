@@ -3,7 +3,7 @@ import Testing
 @testable import HoldfastTransport
 
 @Suite struct CRC32CTests {
-    @Test("It gives the checksums of RFC 3720, appendix B.4")
+    @Test("CRC-32C gives the checksums of RFC 3720, appendix B.4")
     func published() {
         #expect(CRC32C.checksum([UInt8](repeating: 0, count: 32)) == 0x8A91_36AA)
         #expect(CRC32C.checksum([UInt8](repeating: 0xFF, count: 32)) == 0x62A8_AB43)
@@ -13,7 +13,7 @@ import Testing
         #expect(CRC32C.checksum([]) == 0)
     }
 
-    @Test("It is the same bit by bit, for every length and in pieces")
+    @Test("CRC-32C equals a bitwise computation, for every length and in pieces")
     func pieces() {
         let bytes = (0..<67).map { UInt8(truncatingIfNeeded: $0 &* 151 &+ 13) }
         for count in 0...bytes.count {

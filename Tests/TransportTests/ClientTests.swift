@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test("A node can let a client go; what was queued for it arrives first")
+    @Test("A node can disconnect a client, which first gets its queued frames")
     func disconnected() async throws {
         try await Network.run { network in
             let node = try await network.node(1)
@@ -258,7 +258,7 @@ import Testing
 
     // MARK: - Errors of the one who dials or listens
 
-    @Test("A port that is in use is said to be, with the address and what to do")
+    @Test("A port in use is reported with the address and advice")
     func portInUse() async throws {
         try await Network.run { network in
             let node = try await network.node(1)
@@ -277,7 +277,7 @@ import Testing
         }
     }
 
-    @Test("Nobody there, somebody else there, and somebody silent there give different errors")
+    @Test("A closed port, another program and a silent one give different errors")
     func wrongNumbers() async throws {
         try await Network.run { network in
             let gone = try await network.node(1)

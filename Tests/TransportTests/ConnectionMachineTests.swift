@@ -6,7 +6,7 @@ import Testing
 @Suite struct ConnectionMachineTests {
     let identity = HandshakeMessageTests.identity
 
-    @Test("An acceptor asks its owner, welcomes, and from then on delivers")
+    @Test("An acceptor asks its owner, sends a welcome, and then delivers frames")
     func accepts() {
         var machine = ConnectionMachine.accepting()
         let hello = Hello(role: .client, identity: .client())
@@ -93,7 +93,7 @@ import Testing
         #expect(machine.isOpen)
     }
 
-    @Test("A welcome from another cluster, another node or in another version is none")
+    @Test("A welcome from another cluster, from another node or in another version is refused")
     func mismatches() {
         let hello = Hello(role: .peerMain, identity: identity, expected: NodeID(9))
         var right = identity
@@ -122,7 +122,7 @@ import Testing
         }
     }
 
-    @Test("Anything but the message that is due ends the handshake")
+    @Test("An unexpected message ends the handshake")
     func outOfTurn() {
         let hello = HandshakeMessage.hello(Hello(role: .client, identity: .client())).encoded()
         let welcome = HandshakeMessage.welcome(Welcome(version: 2, identity: identity)).encoded()
@@ -166,7 +166,7 @@ import Testing
         return own.refusal(of: Hello(role: role, identity: theirs, expected: expected))?.code
     }
 
-    @Test("A node of the same cluster that means this node passes")
+    @Test("A node of the same cluster that dials the right node is accepted")
     func passes() {
         #expect(refusal(.peerMain, expected: NodeID(7)) { _ in } == nil)
         #expect(refusal(.client) { $0 = .client() } == nil)
@@ -180,13 +180,13 @@ import Testing
         }
     }
 
-    @Test("Who means another node is refused")
+    @Test("A hello that is meant for another node is refused")
     func otherNode() { #expect(refusal(.peerMain, expected: NodeID(6)) { _ in } == .otherNode) }
 
     @Test("A peer that claims to be this node is refused")
     func sameNode() { #expect(refusal(.peerMain) { $0.node = own.node } == .otherFile) }
 
-    @Test("A node that has not joined yet is no peer to anyone")
+    @Test("A node that has not joined yet accepts no peers")
     func blank() {
         let blank = HandshakeIdentity(
             cluster: nil, node: nil, file: UniqueID(high: 1, low: 1), starts: StartHistory(count: 1), address: "")

@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test(
-        "What is no frame ends the connection, and nothing behind it is delivered",
+        "Bytes that are not a frame end the connection, and nothing after them is delivered",
         arguments: [
             [UInt8](repeating: 0, count: 64), [UInt8](repeating: 0xFF, count: 64), Array("GET / HTTP/1.1\r\n\r\n".utf8),
             [3, 0, 0, 0, 1, 2, 3, 4, 1, 1, 1],
@@ -116,7 +116,7 @@ import Testing
         #expect(connection.send([1]))
     }
 
-    @Test("Who does not read his answers is not read from, until they have gone out")
+    @Test("A peer that does not read its answers is not read from until they are sent")
     func readPause() throws {
         let (channel, _, connection) = try open()
         connection.readPauseBytes = 100
@@ -142,7 +142,7 @@ import Testing
         #expect(connection.isReading)
     }
 
-    @Test("A frame that has begun and makes no end between two sweeps ends the connection")
+    @Test("A frame that stays incomplete between two sweeps ends the connection")
     func stuckFrame() throws {
         let (channel, owner, connection) = try open()
         owner.events = []
@@ -165,7 +165,7 @@ import Testing
         #expect(owner.events == ["frame [1, 2, 3]", "closed timed-out"])
     }
 
-    @Test("A frame that cannot come to its end because nothing is read does not time out")
+    @Test("An incomplete frame does not time out while reading is paused")
     func pausedFrame() throws {
         let (channel, _, connection) = try open()
         var input = stream([[1, 2, 3]])

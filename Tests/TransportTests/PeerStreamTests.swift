@@ -255,7 +255,7 @@ import Testing
 
     /// Otherwise the node would apply the rejection to its own folder, and a healthy node would stop.
     @Test(
-        "A process that answers and is not trusted is disconnected, without a rejection of this side",
+        "A dialed process that is not trusted is disconnected without a rejection",
         arguments: [true, false])
     func unbelieved(isKnownToTransport: Bool) async throws {
         try await Network.run { network in

@@ -14,7 +14,7 @@ import Testing
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1).bind(host: "127.0.0.1", port: port).get()
     }
 
-    @Test func `a port that is kept can be listened on, and is kept no longer than wanted`() async throws {
+    @Test func `a reserved port can be listened on, and is released on request`() async throws {
         let kept = try PortReservation(NetworkAddress(host: "127.0.0.1", port: 0))
         #expect(kept.port > 0)
         let channel = try await listen(kept.port)
@@ -32,7 +32,7 @@ import Testing
     #if os(Linux)
         /// After a node has told the cluster its port, any outgoing connection on the machine could otherwise take it.
         /// That happened once in a few thousand starts with port 0.
-        @Test func `no outgoing connection takes a port that is kept`() async throws {
+        @Test func `no outgoing connection takes a reserved port`() async throws {
             let server = try await listen(0)
             let target = try #require(server.localAddress)
             let kept = try PortReservation(NetworkAddress(host: "127.0.0.1", port: 0))

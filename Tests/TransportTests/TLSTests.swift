@@ -155,7 +155,7 @@ import Testing
         }
     }
 
-    @Test func `who has no certificate is refused`() async throws {
+    @Test func `a client without a certificate is refused`() async throws {
         try await Network.run { network in
             let node = try await network.node(1, settings: certified(try stage.make("node")))
             var configuration = TLSConfiguration.makeClientConfiguration()
@@ -200,8 +200,7 @@ import Testing
         }
     }
 
-    @Test func `certificates that were replaced are used for new connections, and those that stand go on`() async throws
-    {
+    @Test func `replaced certificates are used for new connections, and open connections continue`() async throws {
         try await Network.run { network in
             let security = try stage.make("node", .node(hosts: ["10.1.2.3", "127.0.0.1"]))
             let node = try await network.node(1, settings: certified(security))
@@ -220,7 +219,7 @@ import Testing
         }
     }
 
-    @Test func `a connection ends with the other side's certificate, and a node connects again with a new one`()
+    @Test func `a connection ends when the peer's certificate expires, and a node reconnects with a new one`()
         async throws
     {
         try await Network.run { network in

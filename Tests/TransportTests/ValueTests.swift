@@ -19,7 +19,7 @@ import Testing
         }
     }
 
-    @Test("Two that lost one peer at one moment come back at different ones")
+    @Test("Two nodes that lose a peer at the same moment redial at different times")
     func jitter() {
         let pauses = (0..<100).map { seed in
             var generator = RandomGenerator(seed: UInt64(seed))
@@ -92,7 +92,7 @@ import Testing
     }
 
     @Test(
-        "Anything else is refused, and the message says why",
+        "A malformed address is refused, and the message says why",
         arguments: [
             ("", "port is missing"), ("localhost", "port is missing"), (":7400", "host is missing"),
             ("[]:7400", "host is missing"), ("a:b:7400", "brackets"), ("::1:7400", "brackets"),
