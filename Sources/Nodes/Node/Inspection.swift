@@ -118,7 +118,12 @@ package struct ErasureList: Codable, Sendable {
         package var erased: [ErasedEntity]
     }
 
-    package var count: Int { shards.reduce(0) { $0 + $1.erased.count } }
+    /// Shards that were one before a restore multiplied them all list its erasures, under the same pepper.
+    package var count: Int {
+        Dictionary(grouping: shards, by: \.pepper).values.reduce(0) {
+            $0 + Set($1.flatMap(\.erased).map(\.entity)).count
+        }
+    }
 }
 
 extension ClusterAccess {

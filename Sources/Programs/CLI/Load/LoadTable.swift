@@ -56,6 +56,9 @@ struct LoadTable: Sendable {
         guard try await !shardsWithout(FeedPosition(record.afterDone)).isEmpty else { return nil }
         var position = try FeedPosition(record.start)
         let end = try await end()
+        // A restore may have multiplied the shards. Each new one continues the log of the one that it came from.
+        let cursors = position.cursors
+        position.cursors = end.cursors.indices.map { cursors[$0 % cursors.count] }
         // These were set back to before the load, so they have none of its lines.
         for shard in try await shardsWithout(position) { position.cursors[shard] = end.cursors[shard] }
         return try await send(LoadRecord.Restart(lost: record.afterDone, position: "\(position)"), to: id)
