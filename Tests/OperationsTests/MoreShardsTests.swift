@@ -333,7 +333,7 @@ import Testing
         let counters = try await old.node.entities(Counter.self, shards: 2, rememberKeysFor: .seconds(7_200))
         for name in names {
             try await counters[name].send(Counter.Increment(by: 1), requestID: "key")
-            try await counters[name].send(Counter.Add(by: 1, expiresIn: 3_600))
+            try await counters[name].send(Counter.Add(by: 1, expiresIn: 3_600), requestID: "sets-a-timer")
         }
         if isTrimmed { try await trim(old, "old") }
         let expiry = try await old.questions("counter").work().map(\.work).sorted { $0.entity < $1.entity }
@@ -346,7 +346,7 @@ import Testing
         #expect(expiry.count == names.count)
         let keys = try await questions.codes().compactMap { try $0.code.get().keys }
         #expect(keys.map(\.rememberSeconds) == Array(repeating: 7_200, count: 8))
-        #expect(keys.reduce(0) { $0 + $1.count } == names.count)
+        #expect(keys.reduce(0) { $0 + $1.count } == 2 * names.count)
         await new.node.stop()
     }
 

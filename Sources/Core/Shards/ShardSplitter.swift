@@ -5,7 +5,7 @@ package import HoldfastPrimitives
 /// Multiplies the shards of some kinds while a cluster's logs are copied.
 ///
 /// An entity's shard is its hash modulo their number, so each new shard has its entities from one old shard. It gets that
-/// shard's log with the same indexes and terms, in which the entries of all other entities are empty.
+/// shard's log with the same indexes and terms, in which the entries of all other entities are empty or blank.
 ///
 /// A receiver knows a message by its number and a channel that is named after the sending shard. So the receivers' logs
 /// change too: a delivery moves to the channel of its sender's new shard, where a repeated message finds its answer. For
@@ -162,10 +162,10 @@ package struct ShardSplitter {
         {
             (record.details!.actions, isEdited) = (json, true)
         }
-        let own = isEdited ? record.encoded() : payload
-        split.special = [(home, own)]
-        // Later entries name work items by their numbers, which a blank record keeps as they are.
-        split.common = actions.contains(where: \.isNewWork) ? BlankRecord.payload(erasing: own) : nil
+        split.special = [(home, isEdited ? record.encoded() : payload)]
+        // Later entries name work items by their numbers, so the other shards must skip these.
+        let works = actions.count(where: \.isNewWork)
+        split.common = works > 0 ? BlankRecord.payload(skipping: works, like: record) : nil
     }
 
     /// Actions that tell something about an entity go to its shard alone, so that no other keeps them after its erasure.
@@ -278,6 +278,15 @@ extension Action {
 }
 
 extension BlankRecord {
+    /// A blank record with nothing but the record's time and version: no key that would count, and no hash of its content.
+    fileprivate static func payload(skipping works: Int, like record: EntryRecord) -> [UInt8]? {
+        let bare = EntryRecord(
+            entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: nil, fingerprint: 0, reply: [],
+            recordedAt: record.recordedAt,
+            details: record.details.map { EntryRecord.Details(age: $0.age, version: $0.version, salt: .zero) })
+        return payload(erasing: bare.encoded(), answerBytes: 0, isRefusal: false, works: works)
+    }
+
     /// The same blank record under another request id.
     fileprivate func payload(with request: SessionRequest) -> [UInt8]? {
         let record = EntryRecord(
