@@ -3,6 +3,7 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastShards
 import Testing
 
 @testable import HoldfastEngine
@@ -116,6 +117,17 @@ import Testing
                 #expect((request(content).spoken(in: version) == nil) == (version < oldest))
             }
         }
+    }
+
+    @Test func `a node answers such a list itself instead of forwarding it to an older owner`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, version: FormatVersion.third)
+        let follower = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm == nil })
+        let question = ShardQuestion(kind: Counter.kind, shard: 0, Self.list([:], as: .aggregate()))
+        cluster.frames = []
+        let token = cluster.ask(.shard(question), at: follower.node)
+        try cluster.deliver()
+        #expect(cluster.responses[token] == .failed(try #require(question.refusal(in: 3))))
+        #expect(!cluster.frames.joined().contains { if case .forward = $0 { true } else { false } })
     }
 
     @Test func `an older node is sent an erasure without its key, but never without its condition`() {

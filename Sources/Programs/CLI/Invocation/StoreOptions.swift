@@ -7,12 +7,14 @@ import HoldfastOperations
 struct StoreOptions: ParsableArguments {
     @Option(
         name: .customLong("s3-endpoint"),
-        help: ArgumentHelp("The S3 server. Default: HOLDFAST_S3_ENDPOINT, AWS_ENDPOINT_URL, or Amazon's.", valueName: "url"))
+        help: ArgumentHelp(
+            "The S3 server. Default: HOLDFAST_S3_ENDPOINT, AWS_ENDPOINT_URL, or Amazon's.", valueName: "url"))
     var endpoint: String?
 
     @Option(
         name: .customLong("s3-region"),
-        help: ArgumentHelp("The bucket's region. Default: HOLDFAST_S3_REGION, AWS_REGION, or us-east-1.", valueName: "name"))
+        help: ArgumentHelp(
+            "The bucket's region. Default: HOLDFAST_S3_REGION, AWS_REGION, or us-east-1.", valueName: "name"))
     var region: String?
 
     @Flag(name: .customLong("s3-path-style"), help: "Name the bucket in the path instead of the host name.")
@@ -37,8 +39,8 @@ struct StoreOptions: ParsableArguments {
             options.region = region ?? variable("s3-region")
             options.credentialsFile = credentialsFile ?? variable("s3-credentials")
             if !isPathStyle, let text = variable("s3-path-style") {
-                guard let flag = Setting.Form.flag.value(of: text) as? Bool else {
-                    throw .usage("\(Setting.variable("s3-path-style")) must be \(Setting.Form.flag)")
+                guard let flag = Setting.ValueType.flag.value(of: text) as? Bool else {
+                    throw .usage("\(Setting.variable("s3-path-style")) must be \(Setting.ValueType.flag)")
                 }
                 options.isPathStyle = flag
             }

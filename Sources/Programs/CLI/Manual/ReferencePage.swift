@@ -178,7 +178,7 @@ extension CommandHelp.Argument {
 extension Setting {
     /// What it can be: `1–4096 entries`.
     fileprivate var values: String {
-        switch form {
+        switch type {
         case .text: valueName
         case .flag: "true, false"
         case .list: "\(valueName), …"

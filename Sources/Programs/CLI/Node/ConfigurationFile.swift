@@ -14,7 +14,7 @@ struct ConfigurationFile {
     /// A limit, as a device may never end.
     private static let bytesMax = 1 << 20
 
-    /// By key, each of its setting's form.
+    /// By key, each of its setting's type.
     /// - Throws: for a file that cannot be read, is invalid, or has unknown keys.
     func values() throws(CommandFailure) -> [String: any Sendable] {
         let bytes = try read()
@@ -44,11 +44,11 @@ struct ConfigurationFile {
 
     // MARK: Keys
 
-    /// A key of the file and its value, in the form that settings expect; nil for a mapping, an empty value or a wrong
-    /// form.
+    /// A key of the file and its value, of the type that settings expect; nil for a mapping, an empty value or a wrong
+    /// type.
     private struct Entry {
         var key: String
-        var value: (Setting.Form) -> (any Sendable)?
+        var value: (Setting.ValueType) -> (any Sendable)?
     }
 
     private func json(_ bytes: [UInt8]) throws(CommandFailure) -> [Entry] {
@@ -62,8 +62,8 @@ struct ConfigurationFile {
         }
     }
 
-    private static func content(_ value: JSONValue, _ form: Setting.Form) -> (any Sendable)? {
-        switch form {
+    private static func content(_ value: JSONValue, _ type: Setting.ValueType) -> (any Sendable)? {
+        switch type {
         case .text, .word: return value.string
         case .flag: return value.bool
         case .number: return WholeNumber.parse(value.description, as: Int.self)
@@ -86,8 +86,8 @@ struct ConfigurationFile {
         }
     }
 
-    private static func content(_ node: Yams.Node, _ form: Setting.Form) -> (any Sendable)? {
-        switch form {
+    private static func content(_ node: Yams.Node, _ type: Setting.ValueType) -> (any Sendable)? {
+        switch type {
         case .text, .word: return node.null == nil ? node.scalar?.string : nil
         case .flag: return node.bool
         case .number: return node.scalar.flatMap { WholeNumber.parse($0.string, as: Int.self) }
@@ -106,8 +106,8 @@ struct ConfigurationFile {
                 let guess = NearestName.of(entry.key, among: known).map { "did you mean \($0)? " } ?? ""
                 throw unusable("there is no setting `\(entry.key)`; \(guess)there are \(known.joined(separator: ", "))")
             }
-            guard let value = entry.value(setting.form) else {
-                throw unusable("`\(entry.key)` must be \(setting.form)")
+            guard let value = entry.value(setting.type) else {
+                throw unusable("`\(entry.key)` must be \(setting.type)")
             }
             guard values.updateValue(value, forKey: entry.key) == nil else {
                 throw unusable("`\(entry.key)` is given twice")

@@ -43,7 +43,7 @@ struct SettingOptions: ParsableArguments, CustomReflectable {
         let container = try decoder.container(keyedBy: Key.self)
         for setting in Setting.all {
             let key = Key(stringValue: setting.key)
-            switch setting.form {
+            switch setting.type {
             case .flag:
                 if try container.decode(Flag<Bool>.self, forKey: key).wrappedValue { values[setting.key] = true }
             case .list:
@@ -63,8 +63,8 @@ extension Setting {
     fileprivate var argument: Any {
         let name = NameSpecification.customLong(option)
         let help = ArgumentHelp(
-            form == .list ? about + " May be given several times." : about + range, valueName: valueName)
-        switch form {
+            type == .list ? about + " May be given several times." : about + range, valueName: valueName)
+        switch type {
         case .flag: return Flag(wrappedValue: false, name: name, help: help)
         case .list: return Option<[String]>(wrappedValue: [], name: name, help: help)
         case .number: return Option<Int?>(name: name, help: help, transform: WholeNumber.option)
@@ -80,9 +80,9 @@ extension Setting {
     /// ` From 1 to 4096. Default: 10.`, or the parts that apply.
     private var range: String {
         var text = ""
-        if case .number(let range) = form { text += " From \(range.lowerBound) to \(range.upperBound)." }
-        if case .word(let words) = form { text += " One of \(words.joined(separator: ", "))." }
-        if let defaultText, form != .flag { text += " Default: \(defaultText)." }
+        if case .number(let range) = type { text += " From \(range.lowerBound) to \(range.upperBound)." }
+        if case .word(let words) = type { text += " One of \(words.joined(separator: ", "))." }
+        if let defaultText, type != .flag { text += " Default: \(defaultText)." }
         return text
     }
 

@@ -41,7 +41,7 @@ struct NodeSettings {
                     "\(setting.key) must be the path of a file, not its content; the value looks like a secret "
                         + "and is not shown")
             }
-            if case .number(let range) = setting.form, let number = Int(text), !range.contains(number) {
+            if case .number(let range) = setting.type, let number = Int(text), !range.contains(number) {
                 throw .usage("\(setting.key) is \(number); it must be from \(range.lowerBound) to \(range.upperBound)")
             }
         }
@@ -163,8 +163,8 @@ struct ResolvedSettings {
     let unknownVariables: [(variable: String, nearest: String)]
 
     /// Options override the environment, which overrides the configuration file.
-    /// - Parameter options: by key, each of its setting's form.
-    /// - Throws: for a file that cannot be used, and values of the wrong form, naming the source.
+    /// - Parameter options: by key, each of its setting's type.
+    /// - Throws: for a file that cannot be used, and values of the wrong type, naming the source.
     init(options: [String: any Sendable], environment: [String: String], file: String?) throws(CommandFailure) {
         let entries = try file.map { file throws(CommandFailure) in try ConfigurationFile(path: file).values() } ?? [:]
         unknownVariables = Self.misspeltVariables(in: environment)
@@ -175,8 +175,8 @@ struct ResolvedSettings {
             if let option = options[setting.key] {
                 (value, source) = (option, "--" + setting.option)
             } else if let text = environment.nonEmpty(setting.variable) {
-                guard let read = setting.form.value(of: text) else {
-                    throw .usage("\(setting.variable) must be \(setting.form)")
+                guard let read = setting.type.value(of: text) else {
+                    throw .usage("\(setting.variable) must be \(setting.type)")
                 }
                 (value, source) = (read, setting.variable)
             } else if let entry = entries[setting.key] {
@@ -185,7 +185,7 @@ struct ResolvedSettings {
             } else {
                 continue
             }
-            if case .word(let words) = setting.form, let word = value as? String, !words.contains(word) {
+            if case .word(let words) = setting.type, let word = value as? String, !words.contains(word) {
                 throw .usage("\(location ?? source) is “\(word)”; it must be \(words.joined(separator: ", "))")
             }
             setting.store(&settings, value)

@@ -13,17 +13,17 @@ import Logging
 /// One setting of a node. Its option, its variable, the checks, `--help` and the reference page are derived from it.
 struct Setting: Sendable {
     let key: String
-    let form: Form
+    let type: ValueType
     /// How help names the value; empty for a flag.
     let valueName: String
     let about: String
     let defaultText: String?
     let text: @Sendable (NodeSettings) -> String?
-    /// The value must have the setting's form.
+    /// The value must have the setting's type.
     let store: @Sendable (inout NodeSettings, any Sendable) -> Void
     let apply: @Sendable (NodeSettings, inout NodeParts) -> Void
 
-    enum Form: Hashable, Sendable {
+    enum ValueType: Hashable, Sendable {
         case text, flag, list
         case number(ClosedRange<Int>)
         case word([String])
@@ -33,22 +33,22 @@ struct Setting: Sendable {
 
     /// - Parameter target: what the setting sets, and where its default is read.
     init<Value: Sendable>(
-        _ key: String, _ field: Path<NodeSettings, Value?>, _ form: Form, _ valueName: String = "",
+        _ key: String, _ field: Path<NodeSettings, Value?>, _ type: ValueType, _ valueName: String = "",
         sets target: Path<NodeParts, Value>, _ about: String
     ) {
         let defaultText = Self.text(of: NodeParts()[keyPath: target])
-        self.init(key, field, form, valueName, defaultText: defaultText.isEmpty ? nil : defaultText, about) {
+        self.init(key, field, type, valueName, defaultText: defaultText.isEmpty ? nil : defaultText, about) {
             $0[keyPath: target] = $1
         }
     }
 
     /// - Parameter apply: omit it for settings that `NodeSettings` or `NodeCommand` reads directly.
     init<Value: Sendable>(
-        _ key: String, _ field: Path<NodeSettings, Value?>, _ form: Form, _ valueName: String = "",
+        _ key: String, _ field: Path<NodeSettings, Value?>, _ type: ValueType, _ valueName: String = "",
         defaultText: String? = nil, _ about: String,
         apply: @escaping @Sendable (inout NodeParts, Value) -> Void = { _, _ in }
     ) {
-        (self.key, self.form, self.valueName, self.about, self.defaultText) = (key, form, valueName, about, defaultText)
+        (self.key, self.type, self.valueName, self.about, self.defaultText) = (key, type, valueName, about, defaultText)
         text = { $0[keyPath: field].map(Self.text) }
         store = { $0[keyPath: field] = $1 as? Value }
         self.apply = { settings, parts in
@@ -195,7 +195,7 @@ extension Setting {
     ]
 
     /// Far beyond any use, and far from overflow in nanoseconds.
-    private static let time = Form.number(1...86_400_000)
+    private static let time = ValueType.number(1...86_400_000)
 
     static let variablePrefix = "HOLDFAST_"
 
@@ -216,10 +216,10 @@ extension Setting {
     var variable: String { Self.variable(key) }
 
     /// Without its dashes. Singular for a list, as it is repeated for each item: `--seed`.
-    var option: String { form == .list ? String(key.dropLast()) : key }
+    var option: String { type == .list ? String(key.dropLast()) : key }
 }
 
-extension Setting.Form: CustomStringConvertible {
+extension Setting.ValueType: CustomStringConvertible {
     /// After “must be”.
     var description: String {
         switch self {
@@ -230,7 +230,7 @@ extension Setting.Form: CustomStringConvertible {
         }
     }
 
-    /// Parses a variable; nil if it has another form.
+    /// Parses a variable; nil if it has another type.
     func value(of text: String) -> (any Sendable)? {
         switch self {
         case .text, .word: text
