@@ -110,6 +110,8 @@ extension ShardCheckpoint {
         #expect(try folder.rows("SELECT count(*) FROM journal WHERE entity = 'alice'") == ["47"])
         let given = try reader.entries(group1, from: LogIndex(1), through: LogIndex(63), bytesMax: .max).entries
         #expect(given.count { BlankRecord($0.payload) != nil } == 60)
+        #expect(try reader.traces(group1, of: Array("alice".utf8), through: LogIndex(63)).entries == [])
+        #expect(try reader.traces(group1, of: Array("bob".utf8), through: LogIndex(63)).entries == [61, 62, 63])
         #expect(try reader.verify(replaying: [KindRuntime(Counter.self)]).problems == [])
         reader.close()
         try file.close()

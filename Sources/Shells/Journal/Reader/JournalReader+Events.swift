@@ -234,9 +234,11 @@ extension JournalReader {
             var (entries, keys): ([LogIndex], [[UInt8]]) = ([], try self.keys(of: entity, replica))
             let checkpoint = try checkpointRow(replica).point.index
             let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
-            let isComplete = try log.forEachRecord(
-                hash: hash, in: replica, group.first..<max(group.first, through.next)
-            ) { index, record in
+            // Reading what an earlier erasure is still overwriting would hold the WAL until that has ended.
+            let start = log.scrubs.filter { $0.replica == replica && $0.isOf(entity) }.map(\.before).reduce(
+                group.first, max)
+            let isComplete = try log.forEachRecord(hash: hash, in: replica, start..<max(start, through.next)) {
+                index, record in
                 guard record.entity == entity else { return true }
                 entries.append(index)
                 if index > checkpoint, case .key(let key)? = record.request { keys.append(key) }
