@@ -48,7 +48,7 @@ func checkOneWriterWins(in store: any ObjectStore) async throws {
                 guard let failure = await storeFailure(of: { try await store.put("a/b", bytes: [writer]) }) else {
                     return [writer]
                 }
-                #expect(failure.code == "object-exists")
+                #expect(failure.code == "object-exists", "\(failure.message)")
                 return []
             }
         }
