@@ -57,7 +57,7 @@ extension EndToEnd {
 
     /// Rollouts as an operator carries them out.
     @Suite struct ChangingAnEntity {
-        @Test func `accounts outlive two rollouts and the way back under load, and one customer is forgotten`()
+        @Test func `accounts survive two rollouts and a rollback under load, and one customer is erased`()
             async throws
         {
             try await Stage.run { stage in

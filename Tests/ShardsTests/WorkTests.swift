@@ -139,7 +139,7 @@ import Testing
         #expect(due(10_000) == [])
     }
 
-    @Test func `a new owner lets some time pass before it goes on with effects, and none before those that are new`()
+    @Test func `a new owner delays inherited effects, but not new ones`()
         throws
     {
         var leader = try Leader(KindRuntime(Till.self))
@@ -243,7 +243,7 @@ import Testing
         #expect(refused.code == .malformed && leader.replica.machine.allWork.isEmpty)
     }
 
-    @Test func `timers that were due before a restore wait for a word, on every owner, and later ones do not`() throws {
+    @Test func `timers that were due before a restore stay held on every owner, and later ones do not`() throws {
         var leader = try Leader(KindRuntime(Till.self))
         leader.replica.machine.beginWork(clusterHash: 7)
         _ = try leader.run(Self.command("later"), wall: WallTime(milliseconds: 1_000))
@@ -270,7 +270,7 @@ import Testing
         #expect(due(60, SuspendedWork()) == [])
     }
 
-    @Test func `what waits is counted by type, apart from what is parked, with the time of the oldest`() throws {
+    @Test func `pending work is counted by type, apart from parked work, with the time of the oldest`() throws {
         var leader = try Leader(KindRuntime(Till.self))
         leader.replica.machine.beginWork(clusterHash: 7)
         func summary(_ type: WorkType) -> WorkSummary? {
@@ -304,7 +304,7 @@ import Testing
         #expect(summary(.timer) == WorkSummary(waiting: 0, parked: 0, oldest: nil) && summary(.effect) == nil)
     }
 
-    @Test func `a follow-up that is refused waits for a person, and goes on by word`() throws {
+    @Test func `a refused follow-up is parked until an operator retries it`() throws {
         var leader = try Leader(KindRuntime(Counter.self))
         leader.replica.machine.beginWork(clusterHash: 7)
         leader.replica.machine.note(.restored(clusterHash: 7))
@@ -325,7 +325,7 @@ import Testing
         #expect(leader.replica.machine.allWork.isEmpty)
     }
 
-    @Test func `a decision sees who it is for, when, and who asks`() throws {
+    @Test func `a decision sees its entity, the time and the caller`() throws {
         var leader = try Leader(KindRuntime(Till.self))
         _ = try leader.run(Self.command("pay", #"{"cents":5}"#), wall: WallTime(milliseconds: 90))
         var command = Self.command("now")
