@@ -172,8 +172,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .archiveBehind:
             (
                 "the archive is more than 15 seconds behind, and nodes keep all entries that it lacks",
-                "Repair the store or its credentials, or start an archiver; `holdfast cluster status` shows the "
-                    + "error. The archive then catches up by itself. To give it up, run `holdfast archive stop`."
+                "Repair the store or its credentials, or start an archiver. The archive then catches up by itself. To "
+                    + "give it up, run `holdfast archive stop`."
             )
         case .diskLow:
             ("a disk has less than 1 GiB free", "Free or add space on that disk, or keep less history (`--retain`).")
