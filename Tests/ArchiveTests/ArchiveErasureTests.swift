@@ -4,6 +4,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
+import Synchronization
 import Testing
 
 @testable import HoldfastArchive
@@ -22,7 +23,13 @@ import Testing
                 if step == 2, retained != nil { try await test.awaitTrimming(through: 10, of: "alice") }
                 #expect(await archiver.keepUp())
             }
-            #expect(try await test.objects("snapshots/").count == (retained == nil ? 1 : 2))
+            #expect((try await test.objects("snapshots/").count > 1) == (retained != nil))
+            // The erasure will not list the entries whose answers the snapshots have.
+            for _ in 0..<(retained == nil ? 0 : 2) {
+                try await test.add(12, to: "alice", note: "secret")
+                try await archiver.round()
+            }
+            if retained != nil { try await test.awaitTrimming(through: 50, of: "alice") }
             let before = try await test.moment()
             let revision = try await test.wallets["alice"].erase()
             try await archiver.round()
@@ -66,6 +73,32 @@ import Testing
             #expect(!test.hasBytes("alice", in: test.path) && test.hasBytes("bob", in: test.path))
             #expect(await test.archiver { $0.roundsPerMerge = 1_000 }.keepUp())
             #expect(!test.hasBytes("bob", in: test.path))
+        }
+    }
+
+    @Test func `a round includes an erasure that overwrites entries before they are read`() async throws {
+        try await ArchivedNode.run { test in
+            let isArmed = Atomic(false)
+            let (wallets, journal) = (test.wallets, test.folder + "/node/journal.db")
+            // The first question to a replica comes after the ends of the shards are read.
+            let archiver = test.archiver(
+                of: WatchedCluster(node: test.node) { request in
+                    guard case .cluster(.replica) = request, isArmed.exchange(false, ordering: .relaxed) else {
+                        return nil
+                    }
+                    _ = try? await wallets["alice"].erase()
+                    let query = "SELECT count(*) FROM journal WHERE entity = 'alice'"
+                    while (try? ArchivedNode.value(of: query, in: journal)) != 0 {
+                        try? await Task.sleep(for: .milliseconds(20))
+                    }
+                    return nil
+                })
+            try await test.add(to: "alice")
+            try await archiver.round()
+            try await test.add(to: "alice")
+            isArmed.store(true, ordering: .relaxed)
+            try await archiver.round()
+            #expect(try await test.restored(["alice"]) == [0])
         }
     }
 

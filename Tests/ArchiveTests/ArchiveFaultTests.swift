@@ -19,7 +19,7 @@ import Testing
             }
             try await test.add(35)
             try await test.add(to: "alice", note: "secret")
-            try await test.awaitTrimming(through: 10)
+            try await test.awaitTrimming(through: 17)
             try await test.archiver(settings).round()
             // Their entries stay, as they are fewer than the node keeps.
             try await test.add(15)
@@ -123,6 +123,7 @@ import Testing
                         await failureCode { try await test.hasFetched(3) } == (isHarmless ? nil : "corrupt"), "\(name)")
                     #expect(((try? await test.archive.verify().problems) == []) == isHarmless, "\(name)")
                 }
+                if name.hasPrefix("erasures/") { #expect(try await test.partlyRestored(["a", "alice"]) == [3, 0]) }
                 try intact.write(to: file)
             }
 
@@ -153,6 +154,29 @@ import Testing
             #expect(await failureCode { try await archiver.round() } == "other-archive")
             #expect(await failureCode { try await archiver.open(expecting: id) } == "other-archive")
             #expect(try await test.objects() == [])
+        }
+    }
+
+    @Test func `while a shard has no owner the others are archived, and a restore says that it leaves that out`()
+        async throws
+    {
+        try await ArchivedNode.run { test in
+            try await test.add()
+            try await test.archiver().round()
+            try await test.add(2)
+            let silent = UInt32(1 - (try EntityID("a").shard(of: 2)))
+            let cluster = WatchedCluster(node: test.node) { request in
+                guard case .shard(let question) = request, question.shard == silent else { return nil }
+                return .document([])
+            }
+            #expect(try await test.archiver(of: cluster).round().problem == "wallet/\(silent) has no owner")
+            #expect(try await test.hasFetched(3))
+            let notes = try await test.archive.writeJournal(in: test.folder + "/draft").notes
+            #expect(notes.count == 1 && notes[0].hasPrefix("Left out: 2 later entries"))
+            #expect(try await test.restored() == [1])
+            #expect(try await test.partlyRestored(["a"]) == [3])
+            try await test.archiver().round()
+            #expect(try await test.restored() == [3])
         }
     }
 
@@ -197,7 +221,7 @@ import Testing
             try await archiver.round()
             let lost = try await test.moment()
             try await test.add(45)
-            try await test.awaitTrimming(through: 31)
+            try await test.awaitTrimming(through: 32)
             try await archiver.round()
             #expect(try await test.restored() == [50])
             #expect(await failureCode { try await test.restore(until: lost) } == "too-early")

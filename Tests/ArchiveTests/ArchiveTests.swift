@@ -136,7 +136,7 @@ import Testing
         try await ArchivedNode.run(retaining: 20) { test in
             let early = try await test.moment()
             try await test.add(50)
-            try await test.awaitTrimming(through: 31)
+            try await test.awaitTrimming(through: 32)
             try await test.archiver { $0.pieceBytes = 1_000 }.round()
             #expect(try await test.restored() == [50])
             #expect(try await test.fetched("SELECT count(*) FROM events WHERE kind = 'wallet'") == 20)

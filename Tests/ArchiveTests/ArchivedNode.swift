@@ -82,6 +82,21 @@ final class WatchedStore: ObjectStore {
     }
 }
 
+/// A node whose requests a test sees first, and may answer itself.
+struct WatchedCluster: ClusterAccess {
+    var node: Node
+    var answer: @Sendable (Request) async -> Response?
+
+    func perform(_ request: Request, timeout: Duration) async -> Response {
+        if let response = await answer(request) { return response }
+        return await node.perform(request, timeout: timeout)
+    }
+
+    func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
+        try await node.entities(kind, shards: shards)
+    }
+}
+
 /// A cluster of one node with two shards of wallets, and a folder for its archive.
 struct ArchivedNode {
     let folder: String
@@ -113,13 +128,17 @@ struct ArchivedNode {
     }
 
     /// An archiver that merges every two rounds.
-    func archiver(to store: (any ObjectStore)? = nil, _ change: (inout ArchiveSettings) -> Void = { _ in }) -> Archiver
-    {
+    func archiver(
+        of cluster: WatchedCluster? = nil, to store: (any ObjectStore)? = nil,
+        _ change: (inout ArchiveSettings) -> Void = { _ in }
+    ) -> Archiver {
         var settings = ArchiveSettings(eraseWithin: .zero)
         settings.roundsPerMerge = 2
         change(&settings)
         let logger = Logger(label: "archiver") { _ in SwiftLogNoOpLogHandler() }
-        return Archiver(of: node, to: store ?? FolderStore(path), settings: settings, logger: logger)
+        return Archiver(
+            of: cluster ?? WatchedCluster(node: node) { _ in nil }, to: store ?? FolderStore(path), settings: settings,
+            logger: logger)
     }
 
     var archive: Archive { get async throws { try await Archive.open(FolderStore(path)) } }
@@ -147,6 +166,13 @@ struct ArchivedNode {
         while try await node.replicaStatus(of: shard.group, on: shard.voters[0]).first.rawValue <= index {
             try await Task.sleep(for: .milliseconds(20))
         }
+    }
+
+    /// The balances after `journal restore --partial`.
+    func partlyRestored(_ ids: [String]) async throws -> [Int] {
+        let target = folder + "/" + UUID().uuidString
+        try Backups.restore(try await archive.writeJournal(in: target + "-draft", isPartial: true).path, to: target)
+        return try await Self.balances(ids, in: target)
     }
 
     func restore(until: WallTime? = nil, from store: (any ObjectStore)? = nil) async throws -> String {

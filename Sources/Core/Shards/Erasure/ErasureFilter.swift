@@ -41,8 +41,14 @@ package struct ErasureFilter: Sendable {
     package func apply(to state: inout ShardCheckpoint) throws(MalformedBytes) -> Bool {
         let index = state.index
         var hasChanged = try state.remove { entity in entity.withUnsafeBytes { isErased($0, at: index) } }
-        for session in state.sessions.indices {
-            for (offset, old) in state.sessions[session].replies.enumerated() where listed.contains(old.reply.index) {
+        // An answer does not name its entity, so all go that a later erasure may not have listed. Their requests stay
+        // executed. Only the refusals of messages are still needed, as their senders park them.
+        let unlisted = LogIndex(
+            erasures.values.lazy.filter { $0.before > index }.compactMap(\.erasure.first).max() ?? 0)
+        for (session, row) in state.sessions.enumerated() {
+            for (offset, old) in row.replies.enumerated() {
+                let isNeeded = row.opened == SessionRequest.channelEpoch && old.reply.outcome.isRefusal
+                guard listed.contains(old.reply.index) || (old.reply.index < unlisted && !isNeeded) else { continue }
                 state.sessions[session].replies[offset].reply.blank()
                 hasChanged = hasChanged || state.sessions[session].replies[offset] != old
             }
@@ -76,7 +82,9 @@ extension ShardCheckpoint {
     /// - Returns: whether it had any of them.
     mutating func remove(where isRemoved: ([UInt8]) -> Bool) throws(MalformedBytes) -> Bool {
         var rest = try ShardMeta(json: meta)
-        func count() -> Int { entities.count + keys.count + work.count + rest.work.items.count + rest.quarantines.count }
+        func count() -> Int {
+            entities.count + keys.count + work.count + rest.work.items.count + rest.quarantines.count
+        }
         let before = count()
         entities.removeAll { isRemoved($0.entity) }
         keys.removeAll { isRemoved($0.entity) }

@@ -26,7 +26,8 @@ extension Archive {
     /// - Parameters:
     ///   - folder: for the journal; the caller removes it.
     ///   - until: nil for the newest moment.
-    ///   - isPartial: includes the entries that were archived while other shards could not be read.
+    ///   - isPartial: includes the entries that were archived while other shards could not be read, and does
+    ///     without a damaged list of erasures.
     /// - Throws: `too-early` or `too-late` for a moment that the archive does not have; `corrupt` for damage.
     package func writeJournal(
         in folder: String, until: WallTime? = nil, isPartial: Bool = false, progress: OperationProgress = { _, _ in }
@@ -34,8 +35,18 @@ extension Archive {
         let contents = try await Contents(of: self)
         let history = try history(in: contents, at: until)
         let snapshot = try snapshot(of: history, in: contents, at: until)
-        let known = try await erasures(for: contents)
-        var reader = HistoryReader(self, contents, history, from: snapshot, without: known)
+        var notes: [String] = []
+        var known: ArchivedErasures?
+        do { known = try await erasures(for: contents) } catch  where error.isDamage {
+            // Up to the newest moment, the log itself has all erasures.
+            guard isPartial, until == nil else {
+                throw OperationFailure.corrupt(
+                    "\(OperationFailure.describing(error).message) Nothing was made. --partial restores the newest "
+                        + "moment without the list of erasures.")
+            }
+            notes.append("The list of erasures is damaged. Erase again what was erased in the cluster's last seconds.")
+        }
+        var reader = HistoryReader(self, contents, history, from: snapshot, without: known ?? ArchivedErasures())
         let file = try JournalFile.openRecovered(directory: folder)
         defer { try? file.close() }
         var draft = try JournalDraft(file, in: folder, of: cluster, until: until)
@@ -57,16 +68,23 @@ extension Archive {
         }
         guard let moment = reader.moment else { throw damaged("its log has no complete round") }
         if let until, let founded = draft.founded, until < founded { throw tooEarly(founded) }
-        var notes: [String] = []
+        if let until, until < WallTime(of: history.id), history.id != contents.histories.first?.id {
+            notes.append(
+                "This moment is from a history that began later, at \(WallTime(of: history.id).text). It lacks the "
+                    + "commands that a recovery has lost, if any.")
+        }
         if until == nil, history.id != contents.histories.last?.id {
             notes.append("A newer history has begun in the archive, whose first copy is not complete.")
         }
+        // Pieces may have been rewritten for erasures that came meanwhile.
+        if let earlier = known { known = try await erasures(adding: earlier) }
         let (ends, counts) = try draft.finish(
             within: isPartial ? reader.ends.mapValues(\.index) : moment.ends,
-            // Pieces may have been rewritten for erasures that came meanwhile.
-            erasing: try await erasures(adding: known).filters(for: history.id))
+            erasing: known?.filters(for: history.id) ?? [:])
         if until != nil, counts.added > 0 {
-            notes.append("Also restored, so that no message is lost or doubled: \(counted(counts.added, "later entry", "later entries")).")
+            notes.append(
+                "Also restored, so that no message is lost or doubled: \(counted(counts.added, "later entry", "later entries"))."
+            )
         }
         if until == nil, counts.leftOut > 0 {
             notes.append(

@@ -125,17 +125,27 @@ struct ClusterLogs {
     /// A run with a node's checkpoint, which begins before the first entry that the node has kept.
     func start(of shard: ClusterStatus.ShardState, on node: NodeID) async throws -> Run {
         let (point, bytes) = try await cluster.checkpoint(of: shard.group, on: node, timeout: Self.checkpointTimeLimit)
-        var start = LogPlace(index: point.index, term: point.term, checksum: point.checksum)
-        // A node can tell the checksum before its first entry, but not that of entry 0.
-        let before = max(try await cluster.replicaStatus(of: shard.group, on: node).first.previous, LogIndex(1))
-        if before < point.index {
-            start = LogPlace(index: before, checksum: try await checksum(of: shard, at: before, on: node))
-        }
-        guard before <= point.index else { throw Failure(.unavailable, "\(shard.shard) was trimmed meanwhile") }
-        var run = Run(shard.group, name: shard.shard, after: start)
+        var run = Run(shard.group, name: shard.shard, after: try await start(of: shard, on: node, upTo: point))
         run.checkpoint = WholeCheckpoint(point: point, state: try ShardCheckpoint(encoded: bytes))
         run.bytes = bytes.count
         return run
+    }
+
+    private func start(of shard: ClusterStatus.ShardState, on node: NodeID, upTo point: SnapshotPoint) async throws
+        -> LogPlace
+    {
+        let limit = ContinuousClock.now + Self.timeLimit
+        while true {
+            // A node can tell the checksum before its first entry, but not that of entry 0.
+            let before = max(try await cluster.replicaStatus(of: shard.group, on: node).first.previous, LogIndex(1))
+            if before == point.index { return LogPlace(index: before, term: point.term, checksum: point.checksum) }
+            guard before < point.index else { throw Failure(.unavailable, "\(shard.shard) was trimmed meanwhile") }
+            do { return LogPlace(index: before, checksum: try await checksum(of: shard, at: before, on: node)) } catch {
+                // A trim that began before trimming was paused is in the file a moment before the node reports it.
+                guard ContinuousClock.now < limit else { throw error }
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
     }
 
     func checksum(of shard: ClusterStatus.ShardState, at index: LogIndex, on node: NodeID) async throws -> UInt64 {

@@ -46,6 +46,7 @@ struct ArchiveRun: AsyncParsableCommand {
 
     @OptionGroup var store: StoreOptions
     @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
 
     @Sendable private static func duration(_ text: String) throws -> Duration {
         guard let period = Period(text) else {
@@ -82,7 +83,7 @@ struct ArchiveRun: AsyncParsableCommand {
     }
 }
 
-struct ArchiveStatusCommand: AsyncParsableCommand {
+struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show which moments an archive can be restored to.",
