@@ -124,7 +124,7 @@ extension DirectoryState {
             guard known.accepts(shards: count) else {
                 throw DirectoryRefusal(
                     .shardCountFixed,
-                    "'\(name)' has \(known.shards) shards, fixed when it was registered, not \(count); ask for \(known.shards), use another kind, or multiply them with `journal restore --shards`"
+                    "'\(name)' has \(known.shards) shards, not \(count); ask for \(known.shards), use another kind, or multiply them with `journal restore --shards`"
                 )
             }
             guard replication == nil || replication == known.replication else {

@@ -79,7 +79,7 @@ struct NodeCommand: AsyncParsableCommand {
             return
         }
         throw CommandFailure.usage(
-            "the cluster has \(counted(kind.shards, "shard")) of “\(kind.name)”, fixed when it was registered, "
+            "the cluster has \(counted(kind.shards, "shard")) of “\(kind.name)”, "
                 + "not \(shards): leave --shards out, or give \(kind.shards)")
     }
 }
