@@ -89,7 +89,13 @@ import Testing
             let all = try await questions.feed(.oldest, types: [FeedEvent.erased], limit: 100, isFresh: true).events
             #expect(all.count == plain.count + 1)
             let notice = try #require(all.first { $0.event.entity.isEmpty })
-            #expect(try ErasedID(notice.event).matches("alice") && !ErasedID(notice.event).matches("bob"))
+            let erased = try ErasedID(notice, shards: questions.shards)
+            #expect(erased.matches("alice") && !erased.matches("bob"))
+            // After the shards are doubled, two report it.
+            let heirs = try [notice.shard, notice.shard + questions.shards].map { shard in
+                try ErasedID(FeedItem(shard: shard, event: notice.event), shards: 2 * questions.shards)
+            }
+            #expect(heirs.count { $0.matches("alice") } == 1)
         }
     }
 

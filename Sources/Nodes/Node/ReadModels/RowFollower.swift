@@ -149,7 +149,7 @@ package struct RowSource<Database>: Sendable {
     package let kind: String
     /// The version of the kind's code in this program.
     let version: UInt32
-    let apply: @Sendable (FeedItem, Database) throws -> Void
+    let apply: @Sendable (FeedItem, _ shards: Int, Database) throws -> Void
     /// Whether it handles erasures.
     let hasErasures: Bool
 
@@ -160,9 +160,9 @@ package struct RowSource<Database>: Sendable {
         let coder = JSONCoder<E.Event>()
         (kind, version) = (E.kind, E.version)
         hasErasures = erased != nil
-        self.apply = { item, database in
+        self.apply = { item, shards, database in
             if item.event.entity.isEmpty {
-                try erased?(try ErasedID(item.event), database)
+                try erased?(try ErasedID(item, shards: shards), database)
             } else {
                 var changes: [Change<E>] = []
                 try Change<E>.read(item, by: coder) { changes.append($0) }
@@ -188,14 +188,21 @@ package struct RowSource<Database>: Sendable {
 /// An erased entity. Its id is not stored, but a known id can be compared.
 public struct ErasedID: Sendable {
     private let notice: ErasureNotice
+    private let shard: Int
+    private let shards: Int
 
-    init(_ event: FeedEvent) throws(JSONError) {
+    init(_ item: FeedItem, shards: Int) throws(JSONError) {
+        let event = item.event
         guard let notice = try JSON.decode([String: ErasureNotice].self, from: event.event)[FeedEvent.erased] else {
             throw JSONError(.typeMismatch, "an event without an entity must be an erasure")
         }
-        self.notice = notice
+        (self.notice, shard, self.shards) = (notice, item.shard, shards)
     }
 
     /// Whether the erased entity had this id.
-    public func matches(_ id: String) -> Bool { notice.isOf(id) }
+    public func matches(_ id: String) -> Bool {
+        // Shards that were one before a restore all report its erasures. Only the entity's own is in order with the events
+        // of a later entity of that id.
+        notice.isOf(id) && (try? EntityID(id))?.shard(of: shards) == shard
+    }
 }

@@ -104,7 +104,9 @@ extension RowStore {
                     for item in batch.events
                     where !written.isAtOrAfterStop(item) && !skipped.contains(SkippedChange(item)) {
                         begin(item, in: database)
-                        do { try source.apply(item, database) } catch let stop as StoppedChange { throw stop } catch
+                        do { try source.apply(item, start.cursors.count, database) } catch let stop as StoppedChange {
+                            throw stop
+                        } catch
                             where !isStoreError(error)
                         {
                             throw StoppedChange(item: item, error: "\(error)")
