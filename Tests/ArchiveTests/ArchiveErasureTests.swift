@@ -102,7 +102,10 @@ import Testing
         }
     }
 
-    @Test func `a message arrives although its sender is erased after the restored moment`() async throws {
+    @Test(arguments: ["alice", "bob"])
+    func `a message under way is not lost with a sender, nor brings back a receiver, that is erased later`(
+        erased: String
+    ) async throws {
         try await ArchivedNode.run { test in
             let archiver = test.archiver()
             func time(of id: String) async throws -> Int64? {
@@ -119,10 +122,12 @@ import Testing
                 }
                 (sent, arrived) = (try await time(of: "alice"), try await time(of: "bob"))
             }
-            _ = try await test.wallets["alice"].erase()
+            _ = try await test.wallets[erased].erase()
             try await archiver.round()
             let moment = WallTime(milliseconds: try #require(sent))
-            #expect(try await test.restored(["alice", "bob"], until: moment) == [0, count])
+            #expect(
+                try await test.restored(["alice", "bob"], until: moment)
+                    == (erased == "alice" ? [0, count] : [-count, 0]))
         }
     }
 

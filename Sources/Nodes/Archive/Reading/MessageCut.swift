@@ -7,9 +7,10 @@ import HoldfastShards
 /// Chooses where the logs of a journal end, so that no message between entities is lost or doubled.
 ///
 /// Ends that were read one after the other, or chosen by different clocks, can fall on both sides of a message. So they
-/// move forward, as little as possible, until two rules hold:
+/// move forward, as little as possible, until these rules hold:
 /// - A message that is received is also sent.
 /// - A message that its sender would not send again is received. That includes those of a sender that was erased later.
+/// - A message to an entity that was erased later is received, as sending it again would create that entity.
 struct MessageCut {
     private struct Log {
         var shard: ShardID?
@@ -24,6 +25,7 @@ struct MessageCut {
         var number: UInt64
         /// The receiver's entry.
         var index: LogIndex
+        var isErased: Bool
     }
 
     private let reader: JournalReader
@@ -83,7 +85,10 @@ struct MessageCut {
                 if entry.index <= log.end {
                     received[sender] = max(received[sender] ?? 0, number)
                 } else {
-                    later[group, default: []].append(Delivery(sender: sender, number: number, index: entry.index))
+                    later[group, default: []].append(
+                        Delivery(
+                            sender: sender, number: number, index: entry.index,
+                            isErased: BlankRecord(entry.payload) != nil))
                 }
             }
             next = last.index.next
@@ -94,7 +99,7 @@ struct MessageCut {
     /// - Returns: whether it had to move.
     private mutating func moveEnd(of group: GroupID) throws -> Bool {
         guard let log = logs[group], var messages = sent[group] else { return false }
-        let needed = later[group]?.last { sent[$0.sender]?.hasCompleted($0.number) == true }?.index ?? .zero
+        let needed = later[group]?.last(where: isNeeded)?.index ?? .zero
         // A recovery may have lost the sending for good.
         let number = received[group].flatMap { sentAtLast[group]?.hasSent($0) == true ? $0 : nil }
         var end = log.end
@@ -112,6 +117,11 @@ struct MessageCut {
         sent[group] = messages
         logs[group]?.end = end
         return end > log.end
+    }
+
+    private func isNeeded(_ delivery: Delivery) -> Bool {
+        guard let messages = sent[delivery.sender] else { return false }
+        return delivery.isErased ? messages.hasSent(delivery.number) : messages.hasCompleted(delivery.number)
     }
 
     private func read(_ group: GroupID, from first: LogIndex, through last: LogIndex) throws -> [Entry] {
