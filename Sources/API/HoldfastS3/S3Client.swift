@@ -111,13 +111,16 @@ final class S3Client: Sendable {
         switch error {
         case let error as HTTPClientError where timeouts.contains(error):
             return "\(bucket.host) was silent for \(patience.silence.components.seconds) s. \(check)"
-        case is NIOSSLError, is NIOSSLExtraError:
-            return "TLS with \(bucket.host) failed (\(error)). If the server has a CA of its own, set AWS_CA_BUNDLE."
+        case NIOSSLError.handshakeFailed, is NIOSSLExtraError:
+            return "\(bucket.host) has no trusted certificate for that name, or does not speak TLS. If it has a CA of "
+                + "its own, set AWS_CA_BUNDLE."
         case is MalformedList:
             return "\(bucket.host) did not answer with a complete list. Check --s3-endpoint and --s3-path-style."
-        default:
+        case let error as NIOConnectionError where error.connectionErrors.isEmpty:
             let hint = bucket.host.hasPrefix(bucket.name + ".") ? " The server may need --s3-path-style." : ""
-            return "the connection to \(bucket.host) failed (\(Self.reason(error))). \(check)\(hint)"
+            return "the name \(error.host) cannot be resolved. Check --s3-endpoint and --s3-region.\(hint)"
+        default:
+            return "the connection to \(bucket.host) failed (\(Self.reason(error))). \(check)"
         }
     }
 
@@ -125,7 +128,7 @@ final class S3Client: Sendable {
         switch error {
         case let error as IOError: errorText(error.errnoCode)
         case let error as NIOConnectionError:
-            error.connectionErrors.first.map { reason($0.error) } ?? "its name cannot be resolved"
+            error.connectionErrors.prefix(1).map { reason($0.error) }.joined()
         case is HTTPParserError: "the answer is cut short, or is not HTTP"
         case let error as HTTPClientError where error == .remoteConnectionClosed: "the server closed it"
         default: "\(error)"
