@@ -43,6 +43,7 @@ package actor Archiver {
     /// How often a round reads on for the erasures of entries that it found blank.
     private static let passesMax = 5
 
+    /// - Parameter cluster: a client, unless the cluster has one node: a `Node` answers only for its own replicas.
     package init(of cluster: any ClusterAccess, to store: any ObjectStore, settings: ArchiveSettings, logger: Logger) {
         (self.cluster, self.store, self.settings, self.logger) = (cluster, store, settings, logger)
     }
