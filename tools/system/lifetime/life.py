@@ -78,6 +78,8 @@ class Life:
         # Both are of the present cluster, so a restore empties them.
         self.backups: list[Backup] = []
         self.moments: list[Moment] = []
+        # The old and new number of shards of the kinds that the next restore multiplies.
+        self.more_shards: dict[str, tuple[int, int]] = {}
         # What the operator has set.
         self.pins: dict[str, Node] = {}
         self.pinning = threading.Lock()

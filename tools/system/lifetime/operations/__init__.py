@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from ..life import Life
-from . import archives, copies, entities, files, members, programs
+from . import archives, copies, entities, files, members, programs, resharding
 
 Operation = Callable[[Life], None]
 
@@ -25,6 +25,7 @@ OPERATIONS: dict[Operation, int] = {
     archives.erase_from_the_archive: 2,
     archives.lose_the_store: 1,
     archives.stop_archiving: 1,
+    resharding.multiply_shards: 5,
     files.remove_side_files: 5,
     files.put_back_a_copy: 2,
     files.start_a_copy: 2,

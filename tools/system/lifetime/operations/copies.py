@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from .. import archive, books
+from .. import archive, books, sharding
 from ..audit import audit, audit_followers, await_copies
 from ..cluster import Node, exists, query
 from ..life import Backup, Life, Moment
@@ -110,7 +110,8 @@ def erased_between(life: Life, cut: Cut, later: Cut | None) -> list[Entity]:
 
 def make(life: Life, node: Node, command: str, words: list[str]) -> Result:
     """Creates the node's folder. An attempt that is killed has left a whole one, or none."""
-    result = life.cluster.operate_on_files(command, *words, "--data", node.folder, is_done=exists(node.journal))
+    more = [*sharding.options(life), "--data", node.folder]
+    result = life.cluster.operate_on_files(command, *words, *more, is_done=exists(node.journal))
     if result.code:
         # What it would have said is lost, and the operator needs to know.
         shell(life.judge, f"rm -r {node.folder}")
@@ -131,6 +132,7 @@ def go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_pa
     # A restore names the entities that it leaves to the operator.
     left = [entity for entity in erased if f"{entity.kind}/{entity.id} is NOT erased" in text]
     life.model.rewind(cut, set(erased) - set(left), time.monotonic())
+    sharding.note_restore(life)
     life.receiver.forget_ids()
     life.backups, life.moments, life.pins, life.forbidden_receipts = [], [], {}, set()
     cluster.nodes = [node]
