@@ -27,9 +27,13 @@ extension NodeConfiguration {
             // It ends with an error only while the cluster is not finalized, which the node reports as a problem.
             repeat {
                 try? await node.whileArchiving(to: location.address, as: "node \(node.id)", logger: node.logger) {
+                    lease in
                     do {
-                        let store = try location.open(creating: $0.archive == nil)
-                        try await Archiver(of: node, to: store, settings: settings, logger: node.logger).run(lease: $0)
+                        let store = try location.open(creating: lease.archive == nil)
+                        try await node.connectClient().closing {
+                            try await Archiver(of: $0, to: store, settings: settings, logger: node.logger).run(
+                                lease: lease)
+                        }
                     } catch let error as OperationFailure {
                         throw Failure(.unavailable, error.message)
                     }

@@ -18,14 +18,15 @@ fill_a_folder() {
     holdfast node --data filling --listen "$HOLDFAST_CONNECT" --shards 1 2>filling.log >&2 &
     node=$!
     holdfast cluster wait 1 --settled >/dev/null
-    holdfast archive run --to small/archive 2>full.log &
+    # The archiver is a node that does not coordinate, so it must read from another.
+    holdfast node --data archiver --listen 127.0.0.1:7412 --seed "$HOLDFAST_CONNECT" --archive small/archive 2>full.log >&2 &
     archiver=$!
     holdfast counter increment first >/dev/null
     within 30 is_archived first
 
     cat /dev/zero >small/ballast 2>/dev/null || true
     holdfast counter increment second >/dev/null
-    within 30 grep "No space left on device. The folder keeps what it had. Free space there" full.log
+    within 30 grep -m 1 "No space left on device. The folder keeps what it had. Free space there" full.log
     holdfast journal verify --from small/archive
     rm small/ballast
     within 30 is_archived second
@@ -45,7 +46,7 @@ refuse_bad_stores() {
     AWS_SECRET_ACCESS_KEY=wrong holdfast node --data lone --listen 127.0.0.1:7411 --shards 1 --archive s3://backups/lone \
         2>lone.log >&2 &
     node=$!
-    within 30 grep "The credentials are wrong" lone.log
+    within 30 grep -m 1 "The credentials are wrong" lone.log
     holdfast counter increment first --connect 127.0.0.1:7411 >/dev/null
 
     refuses 65 "The credentials are wrong" env AWS_SECRET_ACCESS_KEY=wrong "${run[@]}" --to s3://backups/lone
