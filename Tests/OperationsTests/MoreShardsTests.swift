@@ -81,11 +81,11 @@ import Testing
     }
 
     /// - Parameter givesUp: whether effects are parked after their first attempt.
-    private func start(_ name: String, isTrimmed: Bool = false, givesUp: Bool = false, seeds: [String] = [])
+    private func start(_ name: String, isTrimmed: Bool = false, givesUp: Bool = false)
         async throws -> Running
     {
         var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
-        (configuration.listenAddress, configuration.seeds) = ("127.0.0.1:0", seeds)
+        configuration.listenAddress = "127.0.0.1:0"
         (configuration.engine.checkpointEntries, configuration.engine.retainedEntries) = (25, isTrimmed ? 10 : nil)
         (configuration.engine.unreadEntriesMax, configuration.engine.effectPauseAtTakeover) = (0, .zero)
         configuration.effects.handle(Payer.Notice.self) { notice, run in
