@@ -79,6 +79,13 @@ groups:
         annotations:
           summary: 'a replica is more than 10,000 entries behind'
           runbook: 'Wait if the lag in `holdfast cluster shards` shrinks. Otherwise check the node''s disk and network.'
+      - alert: HoldfastArchiveBehind
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-behind"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the archive is more than 15 seconds behind, and nodes keep all entries that it lacks'
+          runbook: 'Repair the store or its credentials, or start an archiver. The archive then catches up by itself. To give it up, run `holdfast archive stop`.'
       - alert: HoldfastDiskLow
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="disk-low"})'
         for: 2m
@@ -206,7 +213,7 @@ groups:
           summary: 'at this rate a disk is full within a day'
           runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 25 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|disk-low|keys-high|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 25)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 26 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-behind|disk-low|keys-high|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 26)'
         for: 30m
         labels: {severity: warning}
         annotations:
