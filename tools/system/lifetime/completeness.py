@@ -15,7 +15,7 @@ def _offered() -> set[str]:
     commands = re.findall(
         r"^- `([a-z][a-z-]*(?: [a-z][a-z-]*)?)[ `]", (_REFERENCE / "commands.md").read_text(), re.MULTILINE
     )
-    settings = re.findall(r"^- `([a-z][a-z-]*)` \((.*?)\):", (_REFERENCE / "settings.md").read_text(), re.MULTILINE)
+    settings = re.findall(r"^- `([a-z][a-z0-9-]*)` \((.*?)\):", (_REFERENCE / "settings.md").read_text(), re.MULTILINE)
     # The option of a list has no `s`.
     return {*commands, *(f"--{name.removesuffix('s') if '…' in values else name}" for name, values in settings)}
 
