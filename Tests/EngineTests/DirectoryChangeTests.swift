@@ -37,6 +37,18 @@ import Testing
         #expect(node.engine.directory?.pausedEffects == ["mail"] && node.engine.directory?.requests == [])
     }
 
+    @Test func `the coordinator's map does not show a kind before it is committed`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let coordinator = try #require(cluster.engines.first { $0.isCoordinator }).node
+        cluster.loses = { _, _ in true }
+        let registration = try body(.registerKind(name: "late", shards: 1, replication: nil))
+        cluster.ask(.cluster(.directory(registration)), at: coordinator)
+        let token = cluster.ask(.cluster(.shardMap), at: coordinator)
+        try cluster.deliver()
+        guard case .document(let json)? = cluster.responses[token] else { throw LoneNode.Unanswered() }
+        #expect(try JSON.decode(ClusterMap.self, from: json).kinds.map(\.name) == [Counter.kind])
+    }
+
     @Test func `a change that a silent coordinator may have made is not reported as undone`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
         let other = try #require(cluster.engines.first { !$0.isCoordinator }).node

@@ -91,7 +91,7 @@ extension Engine {
         case .shardMap:
             // A node that is not in the directory it knows has an old directory, and may not know any kinds.
             let isMember = directory?.member(node) != nil
-            respond(to: pending.origin, isMember ? .json(clusterMap()) : .failed(.joining))
+            respond(to: pending.origin, isMember ? .json(clusterMap(of: directory)) : .failed(.joining))
         case .openSession:
             reject(pending, .malformed("sessions need not be opened"))
         case .replica(let inquiry): dispatch(pending, inquiry)
@@ -254,9 +254,11 @@ extension Engine {
 
     // MARK: Documents
 
-    func clusterMap() -> ClusterMap {
-        let replica = directoryReplica
-        let directory = replica?.directory?.newest ?? DirectoryState()
+    /// With changes that are not committed, so only for an answer that waits for their commit.
+    func clusterMap() -> ClusterMap { clusterMap(of: directoryReplica?.directory?.newest) }
+
+    private func clusterMap(of state: DirectoryState?) -> ClusterMap {
+        let (replica, directory) = (directoryReplica, state ?? DirectoryState())
         let owners = directory.shards.map { record -> UInt32 in
             if let replica = self.replica(record.group),
                 replica.raft.leader != nil || replica.raft.configuration.voters.contains(node)
