@@ -128,6 +128,39 @@ extension ShardCheckpoint {
         try file.close()
     }
 
+    @Test(arguments: [1, 3]) func `a read finds entries that the writer moves to segments meanwhile`(flushes: Int)
+        throws
+    {
+        let folder = Folder()
+        var options = JournalOptions()
+        options.rowsPerFlush = 16
+        let (file, _) = try JournalFile.opened(folder, options)
+        var log = LogMaker()
+        let entries = log.increments(5)
+        try file.write(
+            batch {
+                $0.createGroup(descriptor())
+                $0.hardState(group1, term: Term(1), vote: nil)
+                $0.append(group1, entries)
+                $0.commit(group1, LogIndex(5))
+            })
+        let reader = try JournalReader(path: file.path, index: file.index, options: options)
+        try reader.withSnapshot {
+            for round in 0..<flushes {
+                let later = log.increments(16, of: "bob", from: UInt64(round * 16 + 1))
+                try file.write(batch { $0.append(group1, later) })
+            }
+            #expect(try folder.rows("SELECT count(*) FROM segments") == ["\(flushes)"])
+            #expect(
+                try reader.traces(group1, of: Array("alice".utf8), through: LogIndex(5)).entries == [1, 2, 3, 4, 5])
+            #expect(try reader.events(group1, entity: Array("alice".utf8), after: 0, limit: 9).count == 5)
+            #expect(
+                try reader.entries(group1, from: LogIndex(1), through: LogIndex(5), bytesMax: .max).entries == entries)
+        }
+        reader.close()
+        try file.close()
+    }
+
     @Test func `a refusal after an erasure needs no state`() throws {
         let folder = Folder()
         let file = try JournalFile.withGroup(folder)

@@ -35,8 +35,7 @@ extension JournalReader {
         try reading(findsEntries: true) { () throws(JournalError) in
             var walk = EventWalk(pages, from: from, committed: committed, bytesMax: bytesMax)
             guard let group = try group(id), let replica = group.replica else { return walk.events }
-            // The writer's index first: positions move from it to segments, never back.
-            let run = index.run(replica)
+            let run = log.index.run(replica)
             for slot in walk.scans.indices where walk.scans[slot].after > 0 {
                 walk.scans[slot].from = max(
                     walk.scans[slot].from, try startIndex(of: walk.scans[slot], in: group, isWanted))

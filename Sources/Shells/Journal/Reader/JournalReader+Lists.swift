@@ -142,7 +142,7 @@ extension JournalReader {
             else { throw .corrupt(path, "segment \(segment.integer(0)) is malformed") }
             for offset in offsets { found.insert(positions[offset]) }
         }
-        for (_, run) in index.all {
+        for (_, run) in log.index.all {
             for (offset, candidate) in run.hashes.enumerated() where candidate == hash {
                 found.insert(run.positions[offset])
             }

@@ -10,7 +10,7 @@ import HoldfastShards
 public final class JournalReader {
     let connection: Connection
     let log: LogLookup
-    let index: PositionIndex
+    private let index: PositionIndex
     /// Whether the reader has an index of positions of its own, which it must refresh, rather than the writer's.
     private let ownsIndex: Bool
     let statements: ReaderStatements
@@ -65,7 +65,14 @@ public final class JournalReader {
         let value: Value
         do throws(JournalError) {
             if ownsIndex, findsEntries { try readIndex() }
-            if let scrubs = statements.scrubs { log.scrubs = try UnfinishedScrub.all(scrubs) }
+            while true {
+                if !ownsIndex { log.index = index.pinned() }
+                // SQLite chooses what a transaction sees at its first statement, and the index must be of that moment.
+                if let scrubs = statements.scrubs { log.scrubs = try UnfinishedScrub.all(scrubs) }
+                guard index.hasMoved(since: log.index) else { break }
+                try statements.commit.run()
+                try statements.begin.run()
+            }
             value = try body()
         } catch {
             // A failed rollback of a read transaction loses nothing, and the original error matters more.

@@ -8,7 +8,8 @@ import Synchronization
 /// if its replica and index match.
 final class LogLookup {
     private let connection: Connection
-    private let index: PositionIndex
+    /// A reader sets it for each transaction; see `PositionIndex.pinned`.
+    var index: PositionIndex
     private let row: Statement
     private let segmentAt: Statement
     private let segmentLast: Statement
@@ -87,7 +88,6 @@ final class LogLookup {
             }
             return true
         }
-        // The writer's index first: positions move from it to segments, never back.
         if let run = index.run(replica), try !visit(run) { return false }
         let segment = try connection.prepare(
             Segment.select + " WHERE replica = \(replica) AND first_index < ?1 ORDER BY first_index DESC",
@@ -166,7 +166,28 @@ final class PositionIndex: Sendable {
         var end: LogIndex { first + positions.count }
     }
 
-    private let runs = Mutex<[Int64: Run]>([:])
+    /// The runs from one `removeAll` to the next.
+    private final class Runs: Sendable {
+        private let byReplica = Mutex<[Int64: Run]>([:])
+
+        func withLock<Value: Sendable>(_ body: (inout [Int64: Run]) -> Value) -> Value {
+            byReplica.withLock { body(&$0) }
+        }
+    }
+
+    private let current: Mutex<Runs>
+    private var runs: Runs { current.withLock { $0 } }
+
+    init() { current = Mutex(Runs()) }
+
+    private init(_ runs: Runs) { current = Mutex(runs) }
+
+    /// The same index, which keeps its positions at the next `removeAll`. A read transaction needs that, as it does not
+    /// see the rows of `segments` to which they move after it has begun.
+    func pinned() -> PositionIndex { PositionIndex(runs) }
+
+    /// Whether `removeAll` was called since `pinned` returned the other.
+    func hasMoved(since pinned: PositionIndex) -> Bool { runs !== pinned.runs }
 
     func append(_ replica: Int64, at first: LogIndex, positions: Range<Int64>, hashes: [UInt32]) {
         func extend(_ run: inout Run) {
@@ -217,7 +238,7 @@ final class PositionIndex: Sendable {
         runs.withLock { runs in runs.map { ($0.key, $0.value) } }.sorted { $0.replica < $1.replica }
     }
 
-    func removeAll() { runs.withLock { $0.removeAll(keepingCapacity: true) } }
+    func removeAll() { current.withLock { $0 = Runs() } }
 }
 
 /// Encodes the two blobs of a row of `segments`: ascending positions as LEB128 differences, and a 32-bit little-endian
