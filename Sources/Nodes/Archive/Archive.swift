@@ -47,7 +47,8 @@ package struct Archive: Sendable {
         }
         // The format first: a newer archive may have other fields.
         if let format = try? JSONValue.parse(bytes)["format"]?.integer, format > Identity.newestFormat {
-            throw OperationFailure.newerVersion(store.address, "format \(format)", supported: Int(Identity.newestFormat))
+            throw OperationFailure.newerVersion(
+                store.address, "format \(format)", supported: Int(Identity.newestFormat))
         }
         guard let found = try? JSON.decode(Identity.self, from: bytes), found.format == Identity.newestFormat,
             let cluster = UniqueID(found.cluster), let id = UniqueID(found.archive)

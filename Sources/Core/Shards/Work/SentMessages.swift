@@ -44,7 +44,9 @@ package struct SentMessages {
             return blank.session.flatMap { $0.isFromShard ? ($0.client, $0.number) : nil }
         }
         return entry.payload.withUnsafeBytes { payload in
-            guard case .session(let client, SessionRequest.channelEpoch, let number, _)? = BorrowedRecord(payload)?.request
+            guard
+                case .session(let client, SessionRequest.channelEpoch, let number, _)? = BorrowedRecord(payload)?
+                    .request
             else { return nil }
             return (client, number)
         }

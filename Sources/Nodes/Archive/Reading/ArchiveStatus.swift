@@ -41,7 +41,9 @@ extension Archive {
             problems.append(problem(in: error))
         }
         for history in contents.histories {
-            if history.first == nil { problems.append("the first of \(SnapshotName.folder)/\(history.id)-… is missing") }
+            if history.first == nil {
+                problems.append("the first of \(SnapshotName.folder)/\(history.id)-… is missing")
+            }
             for snapshot in history.snapshots where contents.parts(of: snapshot) == nil {
                 problems.append("one of \(PartName.folder)/\(history.id)-\(snapshot.id)-… is missing")
             }
