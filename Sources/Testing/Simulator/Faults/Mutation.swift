@@ -73,7 +73,7 @@ public struct Mutation: Sendable {
             faults: [.leaderLeaves]),
         Mutation(
             "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only entries that match its leader's"),
-        Mutation("count-other-terms", .countOtherTerms, 185, "only answers of the leader's own term count"),
+        Mutation("count-other-terms", .countOtherTerms, 56, "only answers of the leader's own term count"),
         Mutation(
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
@@ -110,7 +110,7 @@ public struct Mutation: Sendable {
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
         Mutation(
-            "compare-start-counts", .compareStartCounts, 213,
+            "compare-start-counts", .compareStartCounts, 508,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
             "forget-peers", .forgetPeers, 5_395, "a node that restarts still knows which processes it has met",
@@ -235,6 +235,6 @@ public struct Mutation: Sendable {
             faults: [.writeError, .crashAll]),
         Mutation("skip-checksums", .skipChecksums, 57, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 213, "an old copy of a journal is refused", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is refused", faults: [.oldImage]),
     ]
 }
