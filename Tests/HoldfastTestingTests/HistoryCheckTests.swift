@@ -222,7 +222,7 @@ import Testing
         #expect(mixed(records, [increment("k1", by: 3, 1...2, reply(1, 4))]).contains("was answered 4"))
         #expect(
             mixed(records, [first, balance(3...4, 1, 3), balance(3...4, 1, 4)]).contains(
-                "was answered 4 and 3 at revision 1"))
+                "got both 4 and 3 at revision 1"))
         #expect(
             mixed([record("k1", 1, by: 100, reply: 100)], [increment("k1", by: 100, 1...2, .unknown)]).contains(
                 "invariant does not hold"))

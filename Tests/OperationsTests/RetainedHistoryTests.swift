@@ -115,6 +115,8 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let node = try await start("one", retaining: 5)
         let counter = try await node.entities(Counter.self, shards: 1)["c"]
+        // Its answer shows that the shard is in the file.
+        try await counter.send(Counter.Increment(by: 1))
         let load = Task { while !Task.isCancelled { _ = try? await counter.send(Counter.Increment(by: 1)) } }
         defer { load.cancel() }
         let cluster = try await Cluster.connect(to: [node.address])
