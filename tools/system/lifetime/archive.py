@@ -6,7 +6,7 @@ import os
 import signal
 import time
 from collections.abc import Iterator, Mapping
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -18,9 +18,11 @@ from .processes import shell
 KINDS = ("account", "order", "counter")
 
 
-def now() -> str:
+def now(*, seconds_ago: float = 0) -> str:
     """As the archive writes times, so that they can be compared as texts."""
-    return datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    return (
+        (datetime.now(UTC) - timedelta(seconds=seconds_ago)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    )
 
 
 def prepare(life: Life, *, is_by_nodes: bool) -> Archive:
@@ -125,13 +127,15 @@ def catch_up(life: Life, archive: Archive) -> float:
     An idle cluster's archive does not advance, so a deposit follows. It is in the archive too.
     """
     since, moment = time.monotonic(), now()
+    # Events have the median of the members' clocks, which is behind by the time that their reports took.
+    recently = now(seconds_ago=5)
     account = next(iter(life.probes.values()))
     receipt = life.customers.send(account, "deposit", {"cents": 1}).receipt
 
     def problem() -> str | None:
         if (through := status(life, archive)["through"]) < moment:
             return f"at {now()} the archive ends at {through}, and a command was answered after {moment}"
-        events = fetch(life, archive, "--kind", account.kind, "--entity", account.id, "--since", moment)
+        events = fetch(life, archive, "--kind", account.kind, "--entity", account.id, "--since", recently)
         life.judge.expect("archive-complete", {each["id"] for each in events} <= {account.id}, f"fetched {events[:3]}")
         return None if receipt and any(each["index"] == receipt.entry for each in events) else f"no entry {receipt}"
 
