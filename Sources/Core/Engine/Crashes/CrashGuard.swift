@@ -26,6 +26,9 @@ final class CrashGuard {
     /// The groups that keep entities in memory for trials.
     var groupsWithPins: Set<GroupID> = []
     /// The entities of `requests`.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
     private(set) var entitiesOnTrial: Set<[UInt8]> = []
     private var lost = LostProcesses()
     private var trials = Trials()
@@ -131,8 +134,11 @@ final class CrashGuard {
 
     /// Whether a process that ended is known to have been executing this.
     @inline(__always)
-    func wasRunning(_ execution: @autoclosure () -> Execution, _ request: RequestID? = nil, now: Instant) -> Bool {
+    func wasRunning(
+        _ execution: @autoclosure () -> Execution, _ request: RequestID? = nil, now: @autoclosure () -> Instant
+    ) -> Bool {
         guard !suspects.isEmpty, !broken.contains(.ignoreSuspects) else { return false }
+        let now = now()
         if let request, suspects.contains(.request(request), now: now) { return true }
         return suspects.contains(.execution(execution()), now: now)
     }

@@ -304,8 +304,9 @@ extension Engine {
     @inline(__always)
     private func mayHaveRun(_ execution: @autoclosure () -> Execution, in replica: Replica, isLocal: Bool) -> Bool {
         if isLocal { return crashGuard.mayHaveRun(execution(), at: nil) }
-        if now < replica.formerOwner.mayBeThisNodeUntil { return true }
-        return replica.formerOwner.lost.map { crashGuard.mayHaveRun(execution(), at: $0) } ?? false
+        let former = replica.formerOwner
+        if let end = former.mayBeThisNodeUntil, now < end { return true }
+        return former.lost.map { crashGuard.mayHaveRun(execution(), at: $0) } ?? false
     }
 
     /// This process is about to end in an orderly way: nothing that it executed is to blame.
@@ -319,7 +320,7 @@ struct FormerOwner {
     /// The last owner whose process was lost.
     private(set) var lost: NodeID?
     /// After a pause, this node may itself have been replaced.
-    var mayBeThisNodeUntil = Instant.zero
+    var mayBeThisNodeUntil: Instant?
 
     mutating func followed(_ leader: NodeID, now: Instant) { last = (leader, now) }
     mutating func replaced(now: Instant) { last?.until = now }
