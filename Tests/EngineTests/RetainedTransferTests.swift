@@ -1,3 +1,5 @@
+import HoldfastDirectory
+import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
@@ -47,6 +49,18 @@ struct RetainedTransferTests {
             default: "other"
             }
         }
+    }
+
+    @Test func `a new replica learns of the checkpoints that the other voters already have`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        for engine in cluster.engines { engine.replica(GroupID(1))?.checkpoints.noteDurable(LogIndex(1)) }
+        try cluster.join()
+        try cluster.pass(.seconds(3))
+        try cluster.order(.move(group: GroupID(1), node: NodeID(4)))
+        try cluster.pass(.seconds(10))
+        let replica = try #require(cluster.engines[3].replica(GroupID(1)))
+        let others = replica.raft.configuration.voters.filter { $0 != NodeID(4) }
+        #expect(others.map { replica.checkpoints.written(on: $0, seenFrom: NodeID(4)) } == [LogIndex(1), LogIndex(1)])
     }
 
     @Test func `the offer waits until the follower has stored the last entry`() {

@@ -211,6 +211,9 @@ extension Engine {
                 if !watches.isEmpty { reportChange(of: outcome.entity, in: replica) }
             } else if replica.isShard, replica.shard!.comparisonPoint == entry.index {
                 checkpointForComparison(replica)
+            } else if entry.type == .configuration {
+                // A new member trims only what a majority has checkpoints of, and an idle shard takes no further one.
+                announceCheckpoint(of: replica)
             }
             directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
             if !replica.callers.entries.isEmpty { answerWaiters(of: replica, at: entry, with: outcome) }
