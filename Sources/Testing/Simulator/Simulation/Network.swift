@@ -142,6 +142,8 @@ extension Simulation {
         host.seedsAsked = now
         for seed in hosts.filter({ !$0.isLost }).prefix(2)
         where seed !== host && seed.isResponsive && seed.node != nil && !network.isBlocked(between: host, and: seed) {
+            // As in `dial`: an old copy is refused, or kept from a node that cannot detect it.
+            if seed.isDamaged, seed.image != nil { continue }
             if seed.engine?.lineage == engine.lineage { introduce(seed, to: host) }
         }
     }
