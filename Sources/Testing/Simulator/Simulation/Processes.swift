@@ -220,7 +220,12 @@ extension Simulation {
     func end(_ host: SimulatedHost, _ reason: String) {
         log("node \(host.name) ends: \(reason)")
         stop(host, isNoticed: true)
-        guard !host.isDamaged else { return replace(host) }
+        // Its join was on the remaining side of a recovery, under the number of a lost node. It has no data yet; see
+        // "Known gaps" in docs/internals/testing.md.
+        let hasLostNumber = hosts.contains { $0 !== host && $0.isLost && $0.node == host.node }
+        guard !host.isDamaged, !(hasLostNumber && host.disk.groups.values.allSatisfy(\.entries.isEmpty)) else {
+            return replace(host)
+        }
         fail("node \(host.name), whose file is sound, was refused: \(reason)")
     }
 
