@@ -78,7 +78,7 @@ public struct Mutation: Sendable {
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
-            "keep-leading-in-new-term", .keepLeadingInNewTerm, 9, "a leader that sees a newer term steps down"),
+            "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that sees a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
@@ -191,7 +191,7 @@ public struct Mutation: Sendable {
             "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
             faults: [.crashAll], load: .purses),
         Mutation(
-            "forget-channels", .forgetChannels, 22, "a checkpoint has the numbers of messages from other shards",
+            "forget-channels", .forgetChannels, 1_063, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
         Mutation(
             "erase-despite-proposals", .eraseDespiteProposals, 1,
@@ -235,6 +235,6 @@ public struct Mutation: Sendable {
             faults: [.writeError, .crashAll]),
         Mutation("skip-checksums", .skipChecksums, 57, "what is read is verified", faults: [.flippedBit]),
         Mutation(
-            "accept-old-image", .acceptOldImage, 88, "an old copy of a journal is refused", faults: [.oldImage]),
+            "accept-old-image", .acceptOldImage, 138, "an old copy of a journal is refused", faults: [.oldImage]),
     ]
 }
