@@ -166,9 +166,13 @@ class Cluster:
 
     def look(self, command: str, *words: object, program: str | None = None) -> Result:
         """Asks the cluster something, until it answers."""
-        line = self.line(command, *words, *self.connection(), "--json", program=program)
-        self.judge.note(shlex.join(line))
-        return self._repeat(lambda: self._execute(line))
+
+        def line() -> list[str]:
+            """Nodes may move to other addresses between two attempts."""
+            return self.line(command, *words, *self.connection(), "--json", program=program)
+
+        self.judge.note(shlex.join(line()))
+        return self._repeat(lambda: self._execute(line()))
 
     def attempt(self, command: str, *words: object) -> Result:
         """One attempt, which may be killed or paused half-way."""
