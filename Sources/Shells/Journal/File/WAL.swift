@@ -109,8 +109,17 @@ struct ContentNote: Hashable {
 extension [UInt8] {
     /// Appends a blank and a decimal number. Without string interpolation, which is slow, as every commit writes notes.
     fileprivate mutating func appendField(_ number: UInt64) {
-        if number < 10 { append(UInt8(ascii: " ")) } else { appendField(number / 10) }
-        append(UInt8(ascii: "0") + UInt8(number % 10))
+        // A blank and up to 20 digits, written from the end.
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 21) { field in
+            var (start, rest) = (21, number)
+            repeat {
+                start -= 1
+                field[start] = UInt8(ascii: "0") + UInt8(rest % 10)
+                rest /= 10
+            } while rest > 0
+            field[start - 1] = UInt8(ascii: " ")
+            append(contentsOf: UnsafeBufferPointer(rebasing: field[start - 1..<21]))
+        }
     }
 }
 
