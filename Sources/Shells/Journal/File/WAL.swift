@@ -79,7 +79,9 @@ struct ContentNote: Hashable {
 
     /// - Parameter file: makes the note invalid for another journal in this folder.
     func bytes(of file: UniqueID) -> [UInt8] {
-        var bytes = Array("has".utf8)
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(64)
+        bytes += "has".utf8
         bytes.appendField(starts)
         bytes.appendField(changes)
         bytes.appendField(bytes.withUnsafeBytes { Checksum.xxh64($0, seed: file.high ^ file.low) } & 0xffff_ffff)
