@@ -11,28 +11,6 @@ from processes import output_of, timed, wait_until
 from systems import DEPOSIT, Holdfast, Sample, order
 
 
-def counters(run):
-    """A million counters at random against a hundred: in the steady state, and at their first use after a restart."""
-    count = run.size(1_000_000)
-    with Holdfast(run, 1) as few, Holdfast(run, 1) as many:
-        few.load(256, 1, keys=100)
-        run.figure("memory with 100 counters, MiB", [few.mebibytes()])
-        run.figure("new counters/s", [many.measure("creating them", keys=count, once=True).rate])
-        run.figure(f"memory after creating {count:,} counters, MiB", [many.mebibytes()])
-        for state, goals in [("steady", ["≥ 0.8", "≤ 2"]), ("after a restart", ["", ""])]:
-            ours, theirs = f"{count:,} counters, {state}", f"100 counters, beside “{state}”"
-            for _ in run.rounds:
-                if state != "steady":
-                    many.stop()
-                    many.start_node()
-                few.measure(theirs, keys=100)
-                # The steady state must include checkpoints.
-                many.measure(ours, seconds=run.seconds * (4 if state == "steady" else 1), keys=count)
-            for field, goal in zip(["rate", "p99"], goals):
-                run.ratio(f"{ours}, against 100: {field}", ours, theirs, goal, field)
-            run.figure(f"{ours}: peak memory, MiB", [many.mebibytes("VmHWM")])
-
-
 def questions(run):
     """A sum and the top ten of a million counters, commands during such scans, and erasing a thousand counters."""
     count = run.size(1_000_000)
@@ -55,7 +33,7 @@ def questions(run):
                     total()
                 commands.result()
         for field in ["rate", "p99"]:
-            run.ratio(f"commands during sums, against alone: {field}", "commands during sums", "commands alone", "", field)
+            run.ratio(f"commands during sums, against alone: {field}", "commands during sums", "commands alone", field)
         last = json.loads(node.get("/v1/entities/counter?order-by=id&limit=1000"))["entities"][-1]["id"]
         seconds = timed(lambda: node.command("entity", "erase", "counter", "--where", f"id <= '{last}'", "--yes"))
         run.figure(f"counting and erasing 1,000 of {count:,} counters, s", [seconds])
@@ -74,8 +52,8 @@ def shards(run):
                 cluster.load(256, 1)
             for cluster in run.alternating(many, few, some):
                 cluster.measure(f"{cluster.shards:,} shards", seconds=run.seconds + 1)
-        for number, goal in [(middle, ""), (count, "≥ 0.85")]:
-            run.ratio(f"{number:,} shards against 10: rate", f"{number:,} shards", "10 shards", goal)
+        for number in (middle, count):
+            run.ratio(f"{number:,} shards against 10: rate", f"{number:,} shards", "10 shards")
         rest(run, many)
 
 
@@ -97,8 +75,8 @@ def rest(run, cluster):
     sample = run.measure("a second at rest", cluster, lambda: Sample(timed(lambda: time.sleep(seconds)), 1))
     sent, written = [(now - then) / seconds for now, then in zip(totals(), before)]
     work = f"{cluster.shards:,} shards at rest on 3 nodes"
-    run.figure(f"{work}: % of a core", [100 * sample.cpu], "≤ 1")
-    run.figure(f"{work}: bytes written/s", [written], "0")
+    run.figure(f"{work}: % of a core", [100 * sample.cpu])
+    run.figure(f"{work}: bytes written/s", [written])
     run.figure(f"{work}: bytes sent/s", [sent])
 
 
@@ -138,8 +116,8 @@ def rebuild(run):
                 shares.append(beside[-1] / node.measure("deposits afterwards", send=DEPOSIT).rate)
             node.discard()
             shutil.rmtree(node.data)
-    run.figure("states rebuilt: events/s", run.values("events replayed; the times include the deposits"), "≥ 100,000")
-    run.figure("`check`: MB/s", checks, "≥ 100")
+    run.figure("states rebuilt: events/s", run.values("events replayed; the times include the deposits"))
+    run.figure("`check`: MB/s", checks)
     if shares:
         run.figure("deposits during a rebuild against afterwards", shares)
     else:

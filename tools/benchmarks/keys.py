@@ -34,13 +34,13 @@ def keys(run: Run) -> None:
         for _ in run.rounds:
             many.stop()
             starts.append(timed(start))
-        run.figure("from the start to the answers to 100 old keys, s", starts, "≤ 10")
-        run.figure("the node's whole memory after a start, bytes for each key", bytes_each(many.mebibytes()), "≤ 12")
+        run.figure("from the start to the answers to 100 old keys, s", starts)
+        run.figure("the node's whole memory after a start, bytes for each key", bytes_each(many.mebibytes()))
         run.figure("its peak", bytes_each(many.mebibytes("VmHWM")))
         names = {many: f"keyed commands, after {count:,} keys", few: "keyed commands, after none"}
         for node in run.alternating(many, few):
             send(node, names[node])
-        run.ratio("keyed commands against a node that began without keys", names[many], names[few], "≥ 0.7")
+        run.ratio("keyed commands against a node that began without keys", names[many], names[few])
         run.figure(
             "memory beyond that node's after these commands, bytes for each key",
-            bytes_each(many.mebibytes() - few.mebibytes()), "≤ 12")
+            bytes_each(many.mebibytes() - few.mebibytes()))

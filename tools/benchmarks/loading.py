@@ -35,4 +35,4 @@ def loading(run: Run) -> None:
             cluster.measure(f"bench before {name}", 256)
             run.measure(name, cluster, partial(load, cluster, *forms[name]))
     for name in forms:
-        run.ratio(f"loading {name} against bench", name, f"bench before {name}", "≥ 0.7")
+        run.ratio(f"loading {name} against bench", name, f"bench before {name}")

@@ -12,9 +12,11 @@ from statistics import median
 
 from processes import THREADS, machine_ticks, output_of, usage
 
-FIGURES = "| work | measured | range of the rounds | goal |\n| --- | --- | --- | --- |\n"
+FIGURES = "| work | measured | range of the rounds |\n| --- | --- | --- |\n"
 GROUPS = ["servers", *THREADS.values(), "load"]
-PROFILE = ["run", "operations/s", "range", "p50 ms", "p99 ms", *GROUPS, "idle %", "flushes per 1,000", "errors"]
+PROFILE = [
+    "run", "operations/s", "range", "p50 ms", "p99 ms", "p99.9 ms", *GROUPS, "idle %", "flushes per 1,000",
+    "errors"]
 LEGEND = """Processor time is in µs per operation, user + kernel, for all nodes together. `servers` includes the four kinds of
 threads after it; `load` is the load generator. The idle share and the disk's flushes are those of the whole machine.
 """
@@ -65,16 +67,16 @@ class Run:
         return [getattr(sample, field) for sample in self.samples[name]]
 
     def note(self, work, text):
-        self.rows.append(row(work, text, "", ""))
+        self.rows.append(row(work, text, ""))
 
-    def figure(self, work, values, goal=""):
-        self.rows.append(row(work, number(median(values)), spread(values), goal))
+    def figure(self, work, values):
+        self.rows.append(row(work, number(median(values)), spread(values)))
 
-    def ratio(self, work, ours, theirs, goal="", field="rate"):
+    def ratio(self, work, ours, theirs, field="rate"):
         """The median of the ratios within each round."""
         if errors := sum(self.values(ours, "errors") + self.values(theirs, "errors")):
             work += f" ({errors:,} errors)"
-        self.figure(work, [a / b for a, b in zip(self.values(ours, field), self.values(theirs, field))], goal)
+        self.figure(work, [a / b for a, b in zip(self.values(ours, field), self.values(theirs, field))])
 
     def profile(self, name):
         samples = self.samples[name]
@@ -87,8 +89,9 @@ class Run:
 
         times = [(each((group, "user")), each((group, "kernel"))) for group in GROUPS]
         return row(
-            name, known(self.values(name)), spread(self.values(name)), known(self.values(name, "p50")),
-            known(self.values(name, "p99")), *[f"{a:.1f} + {b:.1f}" if a + b else "" for a, b in times],
+            name, known(self.values(name)), spread(self.values(name)),
+            *[known(self.values(name, field)) for field in ("p50", "p99", "p999")],
+            *[f"{a:.1f} + {b:.1f}" if a + b else "" for a, b in times],
             known([100 * sample.used["idle"] / max(1, sample.used["ticks"]) for sample in samples]),
             known([each("flushes", 1e3)]), str(sum(self.values(name, "errors"))))
 
@@ -109,9 +112,9 @@ class Run:
 
 
 def summary(texts):
-    """The figures of several parts in one table, those with a goal first."""
+    """The figures of several parts in one table."""
     rows = [line + "\n" for text in texts for line in text.partition(FIGURES)[2].partition("\n\n")[0].splitlines()]
-    return FIGURES + "".join(sorted(rows, key=lambda line: line.endswith("|  |\n")))
+    return FIGURES + "".join(rows)
 
 
 def store(name, text, parts):

@@ -12,6 +12,7 @@ import shutil
 import signal
 import sqlite3
 import tempfile
+import uuid
 
 from processes import Process, accepts, free_ports, output_of, wait_until
 
@@ -41,6 +42,7 @@ class Sample:
     p50: float = 0
     p99: float = 0
     errors: int = 0
+    p999: float = 0
     used: collections.Counter = dataclasses.field(default_factory=collections.Counter)
 
     @property
@@ -53,7 +55,8 @@ class Sample:
         errors = found.get("errors", 0)
         return Sample(
             found.get("operations", 0), found["operations_per_second"], found["p50_milliseconds"],
-            found["p99_milliseconds"], errors if isinstance(errors, int) else sum(errors.values()))
+            found["p99_milliseconds"], errors if isinstance(errors, int) else sum(errors.values()),
+            found.get("p999_milliseconds", 0))
 
 
 class System:
@@ -199,6 +202,8 @@ class Holdfast(System):
     def start(self):
         self.data = self.folder / "0"
         self.ports = []
+        # Increments of the counters `bench-…`: those that were acknowledged, and those that may have taken effect.
+        self.acknowledged = self.unknown = 0
         for _ in range(self.nodes):
             self.start_node()
         self.command("cluster", "wait", self.nodes, "--settled", "--timeout", 120)
@@ -231,7 +236,36 @@ class Holdfast(System):
             *(["--once"] if once else []))))
         if once and sample.errors:
             raise RuntimeError(f"{sample.errors:,} of {keys:,} commands failed")
+        if not send and not reads:
+            self.acknowledged += sample.operations
+            self.unknown += sample.errors
         return sample
+
+    def post(self, connections: int, seconds: int, has_keys: bool = False, batch: int = 0, pause: int = 0) -> Sample:
+        """Increments over HTTP at the first node. Each connection waits `pause` milliseconds after an answer."""
+        # With its number, a key is about as long as a UUID.
+        prefix = uuid.uuid4().hex[:29] if has_keys else ""
+        sample = Sample.of(json.loads(output_of(
+            "wrk", "--threads", 1, "--connections", connections, "--duration", seconds, "--timeout", 30, "--script",
+            HERE / "increments.lua", f"http://127.0.0.1:{self.ports[0][1]}", "--", KEYS, batch, prefix, pause,
+        ).splitlines()[-1]))
+        if not sample.operations:
+            raise RuntimeError(f"the node accepted no request of {connections:,} connections")
+        self.acknowledged += sample.operations
+        # wrk ends without waiting for the last answers.
+        self.unknown += (sample.errors + connections) * max(1, batch)
+        return sample
+
+    def measure_http(self, name: str, **work: int) -> Sample:
+        return self.run.measure(name, self, lambda: self.post(seconds=self.run.seconds, **work))
+
+    def check_counters(self) -> None:
+        """Fails if an increment was lost, took effect twice, or only repeated the answer to an earlier key."""
+        stored = int(self.command("counter", "sum", "--prefix", "bench-", "--timeout", 120))
+        if not self.acknowledged <= stored <= self.acknowledged + self.unknown:
+            raise RuntimeError(
+                f"the counters sum to {stored:,} after {self.acknowledged:,} acknowledged increments "
+                f"and {self.unknown:,} without an answer")
 
     def touch(self, keys, send=(), callers=256):
         return self.load(callers, None, keys=keys, send=send, once=True)

@@ -21,6 +21,7 @@ type result struct {
 	PerSecond  float64 `json:"operations_per_second"`
 	P50        float64 `json:"p50_milliseconds"`
 	P99        float64 `json:"p99_milliseconds"`
+	P999       float64 `json:"p999_milliseconds"`
 	Errors     int     `json:"errors"`
 }
 
@@ -83,6 +84,6 @@ func run(sessions []*etcdSession, keys, reads int, duration time.Duration) resul
 	}
 	return result{
 		Operations: all.count, Seconds: elapsed, PerSecond: float64(all.count) / elapsed,
-		P50: all.percentile(0.5), P99: all.percentile(0.99), Errors: failed,
+		P50: all.percentile(0.5), P99: all.percentile(0.99), P999: all.percentile(0.999), Errors: failed,
 	}
 }
