@@ -56,3 +56,45 @@ CREATE TABLE key_hashes (
   checksum INTEGER NOT NULL
 ) STRICT;
 CREATE UNIQUE INDEX key_hashes_by_index ON key_hashes (replica, last_index);
+
+-- The runs of `journal` that `entity_positions` lists. Each begins after the one before it.
+-- Empty below format floor 4; `user_version` goes up with the first row.
+CREATE TABLE index_runs (
+  last_position INTEGER PRIMARY KEY,
+  -- 0 while the newest run is being written; it does not count until then.
+  is_complete INTEGER NOT NULL
+) STRICT;
+
+-- Where an entity's rows lie in a run, up to 64 to a row. Sorted by run first, so that new rows are only appended.
+CREATE TABLE entity_positions (
+  -- As in `index_runs.last_position`.
+  run INTEGER NOT NULL,
+  entity TEXT NOT NULL,
+  replica INTEGER NOT NULL,
+  position INTEGER NOT NULL,
+  -- A JSON array: how far each row lies before `position`, oldest row first.
+  distances TEXT NOT NULL,
+  PRIMARY KEY (run, entity, replica, position)
+) STRICT, WITHOUT ROWID;
+
+-- The states of a large checkpoint, which is written in slices. The columns are those of `entities`, where they move next.
+-- Empty below format floor 4; `user_version` goes up with the first row.
+CREATE TABLE staged_states (
+  replica INTEGER NOT NULL,
+  entity TEXT NOT NULL,
+  revision INTEGER NOT NULL,
+  state TEXT NOT NULL,
+  unapplied TEXT,
+  checksum INTEGER NOT NULL,
+  version INTEGER,
+  PRIMARY KEY (replica, entity)
+) STRICT, WITHOUT ROWID;
+
+-- Replicas with such a checkpoint under way.
+CREATE TABLE staged_checkpoints (
+  replica INTEGER PRIMARY KEY,
+  -- 0: its rows in `staged_states` and `key_answers` do not count yet. 1: it is the one in `checkpoints`, and its staged
+  -- states replace those in `entities`.
+  is_complete INTEGER NOT NULL,
+  checksum INTEGER NOT NULL
+) STRICT;

@@ -3,6 +3,7 @@
 -- Add columns and views, but remove none: scripts rely on them.
 
 -- One row per committed event of the groups that this node has, oldest first.
+-- Numbers are cut out of the text, as `json_quote` keeps only 15 digits and the operator `->` needs SQLite 3.38.
 CREATE VIEW events AS
 SELECT
   j.position,
@@ -15,10 +16,15 @@ SELECT
   CASE e.type WHEN 'object' THEN (SELECT t.key FROM json_each(e.value) AS t LIMIT 1) END AS type,
   CASE e.type
     WHEN 'object' THEN (
-      SELECT CASE WHEN t.type IN ('null', 'true', 'false') THEN t.type ELSE json_quote(t.value) END
+      SELECT CASE
+        WHEN t.type IN ('null', 'true', 'false') THEN t.type
+        WHEN typeof(t.value) = 'real' AND (SELECT count(*) FROM json_each(e.value)) = 1
+          THEN rtrim(substr(e.value, length(rtrim(e.value, '0123456789+-.eE}')) + 1), '}')
+        ELSE json_quote(t.value) END
       FROM json_each(e.value) AS t LIMIT 1)
     WHEN 'null' THEN 'null' WHEN 'true' THEN 'true' WHEN 'false' THEN 'false'
-    ELSE json_quote(e.value)
+    ELSE CASE typeof(e.value)
+      WHEN 'real' THEN trim(json_extract(j.events, e.fullkey, '$.none'), '[,nul]') ELSE json_quote(e.value) END
   END AS data,
   coalesce(j.request_key, printf('%016x', j.session_client) || '/' || j.request_number) AS request_id,
   strftime('%Y-%m-%dT%H:%M:%S', j.recorded_at / 1000, 'unixepoch') || printf('.%03dZ', j.recorded_at % 1000)
@@ -29,10 +35,40 @@ CROSS JOIN json_each(
   CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
 WHERE j.type = 2 AND j.log_index <= g.commit_index AND j.log_index >= g.first_index;
 
--- Entity states as of each shard's newest checkpoint.
+-- The rows of `events`, found through the index for `WHERE entity = …`. Rows after the last complete run are scanned.
+CREATE VIEW entity_events AS
+SELECT
+  e.position, e.shard, e."index", e.term, e.kind, p.entity, e.revision, e.type, e.data, e.request_id, e.recorded_at
+FROM index_runs AS r
+CROSS JOIN entity_positions AS p ON p.run = r.last_position
+CROSS JOIN json_each(p.distances) AS d
+CROSS JOIN events AS e ON e.position = p.position - d.value
+WHERE r.is_complete
+UNION ALL
+SELECT position, shard, "index", term, kind, entity, revision, type, data, request_id, recorded_at FROM events
+WHERE position > (SELECT coalesce(max(last_position), 0) FROM index_runs WHERE is_complete);
+
+-- Entity states as of each shard's newest checkpoint: its entry, its time, and how many entries were committed since.
 CREATE VIEW entity_states AS
-SELECT CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS kind, e.entity, e.revision, e.state
-FROM groups AS g CROSS JOIN entities AS e ON e.replica = g.replica;
+WITH shards AS MATERIALIZED (
+  SELECT
+    g.replica,
+    CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS kind,
+    CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS shard,
+    c.log_index AS as_of_index,
+    CASE WHEN json_valid(CAST(c.meta AS TEXT))
+      THEN strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(CAST(c.meta AS TEXT), '$.now') / 1000.0, 'unixepoch') END AS as_of,
+    g.commit_index - c.log_index AS entries_behind,
+    EXISTS (SELECT 1 FROM staged_checkpoints AS p WHERE p.replica = g.replica AND p.is_complete) AS has_staged
+  FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica)
+SELECT g.kind, e.entity, e.revision, e.state, g.shard, g.as_of_index, g.as_of, g.entries_behind
+FROM shards AS g CROSS JOIN entities AS e ON e.replica = g.replica
+WHERE NOT g.has_staged
+  OR NOT EXISTS (SELECT 1 FROM staged_states AS s WHERE s.replica = e.replica AND s.entity = e.entity)
+UNION ALL
+SELECT g.kind, s.entity, s.revision, s.state, g.shard, g.as_of_index, g.as_of, g.entries_behind
+FROM shards AS g CROSS JOIN staged_states AS s ON s.replica = g.replica
+WHERE g.has_staged;
 
 -- One row per group that this node has.
 CREATE VIEW shard_status AS

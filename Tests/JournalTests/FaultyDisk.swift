@@ -45,6 +45,7 @@ final class FaultyDisk: FileSystem, @unchecked Sendable {
         options.vfs = name
         options.files = self
         options.rowsPerFlush = 12
+        (options.rowsPerIndexRun, options.indexRowsPerStep) = (16, 4)
         options.walIdleBytes = 0
         options.commitDelayMilliseconds = 0
         return options

@@ -22,8 +22,10 @@ import Testing
         options.fileID = UniqueID(high: 0x1111_2222_3333_4444, low: 0x8555_6666_7777_8888)
         options.process = UniqueID(high: 0x2222_3333_4444_4555, low: 0x8666_7777_8888_9999)
         options.rowsPerFlush = 6
+        options.rowsPerIndexRun = 8
         options.commitDelayMilliseconds = 0
         let (file, _) = try JournalFile.opened(folder, options)
+        file.mayUseNewestSchema = version >= 8
         try file.write(
             batch {
                 $0.adoptCluster(UniqueID(high: 1, low: 2), node: NodeID(3), name: "east")
@@ -75,6 +77,7 @@ import Testing
                 $0.commit(group1, LogIndex(6))
                 $0.retireGroup(GroupID(2))
             })
+        while try file.continueIndex() {}
         try file.close()
     }
 
@@ -102,6 +105,8 @@ import Testing
         "SELECT * FROM shard_status", "SELECT * FROM work", "SELECT * FROM erasures",
         "SELECT * FROM key_answers", "SELECT replica, last_index, hex(entities), hex(hashes), checksum FROM key_hashes",
         "SELECT file_uuid, cluster_uuid, node, name, start_counter, next_replica, flushed_through FROM file",
+        "SELECT * FROM index_runs", "SELECT * FROM entity_positions", "SELECT * FROM entity_events",
+        "SELECT * FROM staged_states", "SELECT * FROM staged_checkpoints",
         "SELECT start, process_uuid FROM starts", "SELECT * FROM peers",
         "SELECT type, name, sql FROM sqlite_schema ORDER BY name", "PRAGMA user_version", "PRAGMA application_id",
     ]
@@ -113,8 +118,10 @@ import Testing
             try FileManager.default.copyItem(atPath: now.file, toPath: Self.golden(version).path)
         }
         try then.put([UInt8](Data(contentsOf: Self.golden(version))))
-        // Release 0.2 opens files of version 6, and reports other views than its own as damage.
-        let views = "SELECT sql FROM sqlite_schema WHERE type = 'view' ORDER BY name"
+        // The views of work stay those of version 6 until the file has rows in `work`.
+        let views = """
+            SELECT sql FROM sqlite_schema WHERE name IN ('messages', 'timers', 'effects', 'open_work') ORDER BY name
+            """
         if version == 6 { #expect(try now.rows(views) == then.rows(views)) }
         // Views may have gained columns since, but the shipped ones show the same.
         for view in try then.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {

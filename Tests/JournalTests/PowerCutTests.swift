@@ -33,7 +33,7 @@ private struct Lives {
     private(set) var counts = [
         "lost": 0, "cut while opening": 0, "cut in work": 0, "cut after work": 0, "kill": 0, "failed call": 0,
         "close": 0,
-        "attempt kept": 0, "attempt lost": 0,
+        "attempt kept": 0, "attempt lost": 0, "index checked": 0,
     ]
     private(set) var cuts = 0
 
@@ -102,6 +102,8 @@ private struct Lives {
         try settle(journal.recover())
         startCounter = journal.identity.starts.count
         isOpen = true
+        journal.mayUseNewestSchema = true
+        if lives % 5 == 0 { try checkIndex(journal) }
         for _ in 0..<Int.random(in: 1...12, using: &generator) { try work(journal) }
         if ending == .close { try journal.close() }
     }
@@ -116,6 +118,15 @@ private struct Lives {
         if candidates.count > 1 { counts[found == 0 ? "attempt lost" : "attempt kept"]! += 1 }
         candidates = [candidates[found]]
         candidates[0].takeCommits(recovery)
+    }
+
+    private mutating func checkIndex(_ journal: JournalFile) throws {
+        let reader = try JournalReader(path: journal.path, index: journal.index, options: disk.options)
+        defer { reader.close() }
+        let problems = try Verifier(reader) { _ in }.run().problems
+        // A failed read is reported as a problem too.
+        #expect(problems == [] || disk.hasFailed, "seed \(seed), life \(lives)")
+        if try reader.log.entities?.listedThrough() != 0 { counts["index checked"]! += 1 }
     }
 
     private mutating func work(_ journal: JournalFile) throws {

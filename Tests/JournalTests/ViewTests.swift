@@ -98,6 +98,22 @@ import Testing
         try file.close()
     }
 
+    @Test func `numbers keep all their digits`() throws {
+        let folder = Folder()
+        let file = try journal(folder)
+        var log = LogMaker()
+        let numbers = ["0.12345678901234567", "18446744073709551615", "-1.5e-300", "1.0", "9007199254740993"]
+        let events = numbers + numbers.map { #"{"rate1e":\#($0)}"# } + numbers.map { #"{"set":{"to":\#($0)}}"# }
+        let entry = log.record(record("[" + events.joined(separator: ",") + "]"))
+        try file.write(
+            batch {
+                $0.append(group1, [entry])
+                $0.commit(group1, entry.index)
+            })
+        try file.close()
+        #expect(try folder.rows("SELECT data FROM events") == numbers + numbers + numbers.map { #"{"to":\#($0)}"# })
+    }
+
     @Test func `entity_states and shard_status show the checkpoint and the log's ends`() throws {
         let folder = Folder()
         let file = try journal(folder)
@@ -113,7 +129,8 @@ import Testing
                 $0.append(group1, entries)
                 $0.checkpoint(group1, at: point, state)
             })
-        #expect(try folder.rows("SELECT * FROM entity_states") == [#"counter|alice|3|{"balance":30}"#])
+        #expect(
+            try folder.rows("SELECT * FROM entity_states") == [#"counter|alice|3|{"balance":30}|counter/0|3|NULL|0"#])
         #expect(
             try folder.rows("SELECT * FROM shard_status") == [
                 #"directory|0|1|NULL|1|0|0|0|{"voters":[1,2,3],"learners":[]}"#,

@@ -247,6 +247,12 @@ final class Statement {
         }
     }
 
+    /// Binds `value` itself, which must stay valid until the statement has run, and be bound again before the next run.
+    func bindText(_ parameter: Int32, borrowing value: UnsafeRawBufferPointer) {
+        let start = value.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        check(sqlite3_bind_text(handle, parameter, pointer(start), Int32(value.count), nil))
+    }
+
     func bindBlob(_ parameter: Int32, copying value: [UInt8]) {
         value.withUnsafeBytes { bytes in
             check(sqlite3_bind_blob(handle, parameter, bytes.baseAddress ?? nothing, Int32(bytes.count), transient))

@@ -4,10 +4,11 @@ public import HoldfastPrimitives
 public import HoldfastProtocol
 public import HoldfastShards
 public import Logging
+import Synchronization
 
-/// A node's journal: one SQLite file and four threads. One writes; one reads for commands and followers; one does long
-/// reads such as histories, feeds, digests and checkpoints; one evaluates lists, whose conditions are written by
-/// clients.
+/// A node's journal: one SQLite file and five threads. One writes; one reads for commands and followers; one does long
+/// reads such as feeds, digests and checkpoints; one searches for an entity's entries, so that no feed waits for that;
+/// one evaluates lists, whose conditions are written by clients.
 ///
 /// Calls return at once. Answers arrive through the `hop` given to `open`, in the order of the calls of each kind.
 /// After an error of write, flush or commit the journal writes nothing more, answers every batch with that error, and
@@ -21,7 +22,9 @@ public final class Journal: Sendable {
     private let writing: WorkThread
     private let reads: ReadThread
     private let bulkReads: ReadThread
+    private let historyReads: ReadThread
     private let listReads: ReadThread
+    private let isNewestSchemaAllowed = Atomic(false)
 
     /// Opens, locks and recovers the journal in `directory`; creates it if `options` allow it. Blocks, so never call it
     /// on an event loop.
@@ -30,9 +33,10 @@ public final class Journal: Sendable {
     ) throws(JournalError) -> (journal: Journal, recovery: Recovery) {
         let file = try JournalFile.open(directory: directory, options: options)
         let recovery = try file.recover()
-        let reader = try JournalReader(path: file.path, index: file.index, options: options)
-        let bulkReader = try JournalReader(path: file.path, index: file.index, options: options)
-        let listReader = try JournalReader(path: file.path, index: file.index, options: options)
+        func reader() throws(JournalError) -> JournalReader {
+            try JournalReader(path: file.path, index: file.index, options: options)
+        }
+        let readers: Readers = try (reader(), reader(), reader(), reader())
         logger.info(
             "the journal is open",
             metadata: [
@@ -40,19 +44,25 @@ public final class Journal: Sendable {
                 "start-counter": "\(recovery.identity.starts.count)",
             ])
         let writer = Writer(file, logger: logger, hop: hop)
-        return (Journal(writer, reader, bulkReader, listReader, hop), recovery)
+        return (Journal(writer, readers, hop), recovery)
     }
 
-    private init(
-        _ writer: Writer, _ reader: JournalReader, _ bulkReader: JournalReader, _ listReader: JournalReader,
-        _ hop: @escaping Hop
-    ) {
-        path = reader.path
+    private typealias Readers = (main: JournalReader, bulk: JournalReader, history: JournalReader, list: JournalReader)
+
+    private init(_ writer: Writer, _ readers: Readers, _ hop: @escaping Hop) {
+        path = readers.main.path
         self.writer = writer
         writing = WorkThread(name: "journal-write", idle: { writer.idle() })
-        reads = ReadThread("journal-read", reader, hop)
-        bulkReads = ReadThread("journal-bulk", bulkReader, hop)
-        listReads = ReadThread("journal-list", listReader, hop)
+        reads = ReadThread("journal-read", readers.main, hop)
+        bulkReads = ReadThread("journal-bulk", readers.bulk, hop)
+        historyReads = ReadThread("journal-history", readers.history, hop)
+        listReads = ReadThread("journal-list", readers.list, hop)
+    }
+
+    /// Reports that no earlier release will open the file again, so that it gets its index by entity. Cheap if repeated.
+    package func allowNewestSchema() {
+        guard !isNewestSchemaAllowed.exchange(true, ordering: .relaxed) else { return }
+        writing.submit { [writer] in writer.allowNewestSchema() }
     }
 
     /// Writes a batch in a transaction and flushes it. On success it is durable on this node.
@@ -121,11 +131,12 @@ public final class Journal: Sendable {
         isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<[StoredEvent], JournalError>) -> Void
     ) {
-        bulkReads.run(completion) { reader throws(JournalError) in
+        historyReads.run(completion) { reader throws(JournalError) in
             guard isWanted() else { return [] }
+            let start = max(from, try reader.earliestEntry(group, of: entity, after: after))
             return try reader.events(
-                group, entity: entity, after: after, limit: limit, from: from, committed: committed, bytesMax: bytesMax,
-                isWanted: isWanted)
+                group, entity: entity, after: after, limit: limit, from: start, committed: committed,
+                bytesMax: bytesMax, isWanted: isWanted)
         }
     }
 
@@ -146,7 +157,7 @@ public final class Journal: Sendable {
         _ group: GroupID, of entity: [UInt8], through: LogIndex,
         completion: @escaping @Sendable (Result<ShardMachine.Traces, JournalError>) -> Void
     ) {
-        bulkReads.run(completion) { reader throws(JournalError) in
+        historyReads.run(completion) { reader throws(JournalError) in
             try reader.traces(group, of: entity, through: through)
         }
     }
@@ -185,7 +196,7 @@ public final class Journal: Sendable {
     @discardableResult
     public func close() -> JournalError? {
         writer.beginClosing()
-        for thread in [reads, bulkReads, listReads] { thread.close() }
+        for thread in [reads, bulkReads, historyReads, listReads] { thread.close() }
         writing.stop()
         return writer.close()
     }
@@ -248,6 +259,10 @@ public struct JournalOptions: Sendable {
     var listedKeysMax = ShardMachine.Traces.keysMax
     /// Payload bytes between two such flushes. Trimmed rows are deleted only after one.
     var bytesPerFlush = 16 << 20
+    /// The positions in a run of the index by entity. A search looks into each run, and scans the rows after the last.
+    var rowsPerIndexRun: Int64 = 131_072
+    /// The rows that one step adds to that index.
+    var indexRowsPerStep = 1_024
     /// The UUID of a new file; random if nil.
     public var fileID: UniqueID?
     /// Identifies the process that opens the file; stored with each start (`FileIdentity.starts`).

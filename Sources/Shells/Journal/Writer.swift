@@ -91,6 +91,8 @@ final class Writer: @unchecked Sendable {
         }
     }
 
+    func allowNewestSchema() { file.mayUseNewestSchema = true }
+
     /// Makes `drain` give up on batches that cannot be written. Safe on any thread.
     func beginClosing() { isClosing.withLock { $0 = true } }
 

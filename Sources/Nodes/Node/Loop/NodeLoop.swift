@@ -108,6 +108,7 @@ final class NodeLoop {
         beginTurn()
         engine.diskReported(isFull: health.isFull)
         engine.wipeReported(health.wipe)
+        if engine.formatFloor >= FormatVersion.fourth { journal.allowNewestSchema() }
         engine.tick()
         flush()
         logLeaderships()

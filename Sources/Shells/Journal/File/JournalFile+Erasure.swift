@@ -104,6 +104,7 @@ extension JournalFile {
                 let entry = try log.entry(replica, index, at: position),
                 let blank = BlankRecord.payload(erasing: entry.payload)
             else { continue }
+            try indexer.remove(position)
             try update.run([.integer(position), .blob(blank)])
         }
         try forgetHashes(entries, of: replica)

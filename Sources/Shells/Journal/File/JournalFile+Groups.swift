@@ -143,6 +143,7 @@ extension JournalFile {
     }
 
     func deleteRow(_ position: Int64, of replica: Int64) throws(JournalError) {
+        try indexer.remove(position)
         statements.deleteRow.bind(1, position)
         statements.deleteRow.bind(2, replica)
         try statements.deleteRow.run()

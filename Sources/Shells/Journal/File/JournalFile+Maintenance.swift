@@ -135,13 +135,13 @@ extension JournalFile {
     public func reclaim() throws(JournalError) -> Bool {
         try requireHealthy()
         if try continueScrubs() { return true }
-        guard hasDiscards else { return try reclaimKeys() }
+        guard hasDiscards else { return try reclaimKeys() ? true : try continueIndex() }
         // Erased data does not wait for the next flush of positions.
         if discardsHaveErasedData { unlisted.removeAll() }
         guard let (replica, before) = try nextDiscard() else {
             hasDiscards = false
             if discardsHaveErasedData { (walHasErasedData, discardsHaveErasedData) = (true, false) }
-            return !forgottenKeys.isEmpty
+            return !forgottenKeys.isEmpty || isIndexDue
         }
         try transaction { () throws(JournalError) in
             var result = try reclaimEntries(replica, before: before)

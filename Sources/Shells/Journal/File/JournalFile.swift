@@ -17,6 +17,7 @@ public final class JournalFile {
     /// The positions of the newest rows' entries; shared with readers.
     let index: PositionIndex
     let log: LogLookup
+    let indexer: EntityIndexer
     let lock: FolderLock
 
     public internal(set) var identity: FileIdentity
@@ -74,6 +75,10 @@ public final class JournalFile {
     var unlisted: Set<Int64> = []
     /// The file's `user_version`.
     var version: Int
+    /// Whether the cluster's format floor rules out that an earlier release opens the file again.
+    var mayUseNewestSchema = false
+    /// `nextPosition` when a batch last gave the index by entity its turn.
+    var indexPacedAt: Int64 = 0
 
     var failure: JournalError?
     private var watch: FolderWatch
@@ -92,6 +97,7 @@ public final class JournalFile {
         statements = try WriterStatements(connection)
         index = PositionIndex()
         log = try LogLookup(connection, index)
+        indexer = try EntityIndexer(connection, options)
         identity = row.identity
         createdAt = row.createdAt
         nextReplica = row.nextReplica
@@ -151,6 +157,7 @@ public final class JournalFile {
         try watchFolder(every: Self.commitWatchMilliseconds)
         try transaction { () throws(JournalError) in
             for batch in batches { try perform(batch.operations) }
+            try continueIndexInBatch()
             if monotonicMilliseconds() - committedSince >= options.commitDelayMilliseconds { touchCommitted() }
         }
     }
@@ -187,6 +194,7 @@ public final class JournalFile {
 
     /// Writes the group rows that changed, flushes the index of positions if due, and commits.
     func finish() throws(JournalError) {
+        try indexer.applyRemovals()
         for group in touched {
             group.isTouched = false
             group.writtenCommit = group.commit

@@ -33,7 +33,7 @@ enum JournalSchema {
         let found = try definitions(connection)
         var wanted = try views(createdBy: [sql])
         if try connection.userVersion() < Migrations.workRows {
-            // Release 0.2 can still open the file, and would report other definitions as damage.
+            // Until then all work is in `checkpoints.meta`, where the shipped views find it.
             let shipped = try views(createdBy: Migrations.all.map(\.sql))
             for name in ["messages", "timers", "effects"] { wanted[name] = shipped[name] }
             wanted["open_work"] = nil

@@ -15,8 +15,8 @@ extension JournalReader {
     ///   - bytesMax: stops adding events when they have this many bytes.
     ///   - isWanted: polled between segments; the walk ends with what it has when it returns false.
     /// - Throws: `.corrupt` if an entry's checksum is wrong, so that no client sees damaged data.
-    /// - Complexity: a binary search for `after` among the segments, then four bytes of hash per entry of the group,
-    ///   plus the entity's own entries.
+    /// - Complexity: a binary search for `after`, a look-up in each run of the index by entity, four bytes of hash per
+    ///   later entry of the group, and the entity's own entries.
     public func events(
         _ id: GroupID, entity: [UInt8], after: UInt64, limit: Int, from: LogIndex = .zero, committed: LogIndex = .zero,
         bytesMax: Int = .max, isWanted: () -> Bool = { true }
@@ -35,25 +35,115 @@ extension JournalReader {
         try reading(findsEntries: true) { () throws(JournalError) in
             var walk = EventWalk(pages, from: from, committed: committed, bytesMax: bytesMax)
             guard let group = try group(id), let replica = group.replica else { return walk.events }
-            let run = log.index.run(replica)
-            for slot in walk.scans.indices where walk.scans[slot].after > 0 {
-                walk.scans[slot].from = max(
-                    walk.scans[slot].from, try startIndex(of: walk.scans[slot], in: group, isWanted))
+            let end = pages.count <= Self.indexedPagesMax ? try log.indexedEnd(replica, from: walk.from) : nil
+            for slot in walk.scans.indices {
+                if let end, !walk.scans[slot].isDone {
+                    try collectIndexed(before: end.position, in: group, &walk.scans[slot], isWanted)
+                    walk.scans[slot].from = end.index
+                }
+                let scan = walk.scans[slot]
+                guard scan.after > 0, scan.events.isEmpty, !scan.isDone else { continue }
+                walk.scans[slot].from = max(scan.from, try startIndex(of: scan, in: group, isWanted))
             }
             let segment = try connection.prepare(
-                Segment.select + " WHERE replica = \(replica) AND first_index + count > ?1 ORDER BY first_index",
-                [.unsigned(walk.from.rawValue)])
+                """
+                \(Segment.select) WHERE replica = ?1 AND first_index >= (
+                  SELECT coalesce(max(first_index), 0) FROM segments WHERE replica = ?1 AND first_index <= ?2)
+                ORDER BY first_index
+                """, [.integer(replica), .unsigned(walk.from.rawValue)])
             while !walk.isDone, try segment.step() {
                 guard isWanted() else {
                     segment.reset()
                     return walk.events
                 }
+                guard walk.scans.count > 1 || Segment.has(walk.scans[0].hash, segment) else { continue }
                 try collect(Segment(segment).run, in: group, &walk)
             }
-            if !walk.isDone, let run { try collect(run, in: group, &walk) }
+            if !walk.isDone, let run = log.index.run(replica) { try collect(run, in: group, &walk) }
             return walk.events
         }
     }
+
+    /// For more entities, one walk over the segments' hashes is faster than a search of the index for each.
+    private static let indexedPagesMax = 8
+
+    /// The first entry that can have an entity's event after this revision. If the checkpoint has no later revision, as
+    /// for an unknown id, the entries before it need no search.
+    func earliestEntry(_ id: GroupID, of name: [UInt8], after: UInt64) throws(JournalError) -> LogIndex {
+        try reading { () throws(JournalError) in
+            guard let replica = try group(id)?.replica else { return .zero }
+            do throws(JournalError) {
+                if let state = try entity(replica, name)?.stored(), state.revision > after || state.unapplied != nil {
+                    return .zero
+                }
+            } catch {
+                // The events are still of use when the state is damaged.
+                guard error.code == .corrupt else { throw error }
+                return .zero
+            }
+            return try checkpointRow(replica).point.index.next
+        }
+    }
+
+    // MARK: Through the index by entity
+
+    /// Collects an entity's events from the rows before a position.
+    private func collectIndexed(
+        before end: Int64, in group: StoredGroup, _ scan: inout EventScan, _ isWanted: () -> Bool
+    ) throws(JournalError) {
+        guard let replica = group.replica else { return }
+        var start = scan.from > group.first ? try log.positions(replica, from: scan.from, limit: 1).first ?? 0 : 0
+        start = min(start, end)
+        if scan.after > 0 { start = try startPosition(of: scan, among: start..<end, in: group, isWanted) }
+        try log.entities?.forEachPosition(of: scan.entity, in: replica, start..<end) { position throws(JournalError) in
+            let entry = try log.indexedEntry(replica, at: position)
+            guard entry.index >= max(group.first, scan.from) else { return true }
+            guard entry.index <= max(group.commit, scan.committed), isWanted() else {
+                scan.isDone = true
+                return false
+            }
+            guard try isIntact(entry, at: position, in: group) else {
+                throw .wrongChecksum(path, entry.index, of: group)
+            }
+            scan.add(entry, at: position, of: group)
+            scan.isDone = scan.isFull
+            return !scan.isDone
+        }
+    }
+
+    /// Like `startIndex`: a position before which the entity has no event after `scan.after`, and close to the first.
+    private func startPosition(
+        of scan: EventScan, among range: Range<Int64>, in group: StoredGroup, _ isWanted: () -> Bool
+    ) throws(JournalError) -> Int64 {
+        guard let replica = group.replica else { return range.lowerBound }
+        var (low, high) = (range.lowerBound, range.upperBound)
+        while high - low > 16, isWanted() {
+            let middle = low + (high - low) / 2
+            var found: (position: Int64, revision: UInt64)?
+            try log.entities?.forEachPosition(of: scan.entity, in: replica, middle..<high) {
+                position throws(JournalError) in
+                let entry = try log.indexedEntry(replica, at: position)
+                // If the walk reads a damaged entry, it reports it.
+                guard entry.index >= group.first, let revision = scan.firstRevision(in: entry),
+                    try isIntact(entry, at: position, in: group)
+                else { return true }
+                found = (position, revision)
+                return false
+            }
+            if let found, found.revision - 1 <= scan.after { low = found.position } else { high = middle }
+        }
+        return low
+    }
+
+    private func isIntact(_ entry: Entry, at position: Int64, in group: StoredGroup) throws(JournalError) -> Bool {
+        guard let replica = group.replica else { return false }
+        if entry.index > group.first, let near = try log.nearChecksum(before: entry.index, at: position, in: replica) {
+            return entry.follows(near)
+        }
+        return try point(before: entry.index, in: group, replica).map { entry.follows($0.checksum) } ?? false
+    }
+
+    // MARK: Through the hashes in segments
 
     /// Finds the last segment in which the entity's first event has a revision of `after + 1` at most. Revisions only
     /// grow along the log, so earlier segments can be skipped.
@@ -89,7 +179,7 @@ extension JournalReader {
     {
         let row = try connection.prepare(Segment.select + " WHERE replica = \(group.replica ?? 0) AND first_index = ?1")
         row.bind(1, first.rawValue)
-        guard try row.step() else { return nil }
+        guard try row.step(), Segment.has(scan.hash, row) else { return nil }
         let segment = try Segment(row)
         row.reset()
         for offset in segment.positions.indices where segment.hashes[offset] == scan.hash {
@@ -97,12 +187,9 @@ extension JournalReader {
             guard index > group.first, let replica = group.replica,
                 let entry = try log.entry(replica, index, at: segment.positions[offset]),
                 let before = try checksum(before: offset, of: segment.run, in: group),
-                entry.follows(before), entry.type == .record
+                entry.follows(before), let revision = scan.firstRevision(in: entry)
             else { continue }  // If the walk reads a damaged entry, it reports it.
-            guard let record = try? EntryRecord(encoded: entry.payload), record.entity == scan.entity,
-                record.firstRevision > 0, !JSONArray.elements(record.events).isEmpty
-            else { continue }
-            return record.firstRevision
+            return revision
         }
         return nil
     }
@@ -148,23 +235,8 @@ extension JournalReader {
             let before = try checksum(before: offset, of: run, in: group)
         else { return true }
         guard entry.follows(before) else { throw .wrongChecksum(path, index, of: group) }
-        // An entry that is not a record has no events.
-        guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload), record.entity == scan.entity
-        else { return false }
-        var revision = record.firstRevision
-        for event in JSONArray.elements(record.events) {
-            if revision > scan.after {
-                scan.add(
-                    StoredEvent(
-                        position: run.positions[offset], shard: scan.events.last?.shard ?? group.name, index: index,
-                        term: entry.term, entity: scan.entity, revision: revision, event: event,
-                        version: record.details?.version ?? 1, request: record.request, caller: record.caller,
-                        recordedAt: record.recordedAt))
-                if scan.isFull { return true }
-            }
-            revision &+= 1
-        }
-        return false
+        scan.add(entry, at: run.positions[offset], of: group)
+        return scan.isFull
     }
 
     // MARK: Feeds
@@ -222,7 +294,7 @@ extension JournalReader {
     /// A shard's entries that name an entity, and their request keys. Of a long history only the newest entries.
     ///
     /// - Throws: `.corrupt` if an entry's checksum is wrong.
-    /// - Complexity: at most four bytes of hash per entry of the group, plus the listed entries and the keys.
+    /// - Complexity: as `events`, plus the keys.
     public func traces(_ id: GroupID, of entity: [UInt8], through: LogIndex) throws(JournalError) -> ShardMachine.Traces
     {
         try reading(findsEntries: true) { () throws(JournalError) in
@@ -232,13 +304,11 @@ extension JournalReader {
             // Keys outlive their entries, whether those are trimmed or not listed.
             var (entries, keys): ([LogIndex], [[UInt8]]) = ([], try self.keys(of: entity, replica))
             let checkpoint = try checkpointRow(replica).point.index
-            let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
             // Reading what an earlier erasure is still overwriting would hold the WAL until that has ended.
             let start = log.scrubs.filter { $0.replica == replica && $0.isOf(entity) }.map(\.before).reduce(
                 group.first, max)
-            let isComplete = try log.forEachRecord(hash: hash, in: replica, start..<max(start, through.next)) {
+            let isComplete = try log.forEachRecord(of: entity, in: replica, start..<max(start, through.next)) {
                 index, record in
-                guard record.entity == entity else { return true }
                 entries.append(index)
                 if index > checkpoint, case .key(let key)? = record.request { keys.append(key) }
                 return index > checkpoint || entries.count < options.listedEntriesMax
@@ -344,11 +414,39 @@ private struct EventScan {
         self.bytesMax = bytesMax
     }
 
-    var isFull: Bool { events.count >= limit || bytes >= bytesMax }
+    var isFull: Bool { !events.isEmpty && (events.count >= limit || bytes >= bytesMax) }
 
-    mutating func add(_ event: StoredEvent) {
-        events.append(event)
-        bytes += event.event.count
+    /// Nil if the entry is not one of the entity's.
+    private func record(in entry: Entry) -> EntryRecord? {
+        guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload), record.entity == entity
+        else { return nil }
+        return record
+    }
+
+    /// The revision of the entity's first event in an entry; nil if there is none.
+    func firstRevision(in entry: Entry) -> UInt64? {
+        guard let record = record(in: entry), record.firstRevision > 0, !JSONArray.elements(record.events).isEmpty
+        else { return nil }
+        return record.firstRevision
+    }
+
+    /// Adds the wanted events of a verified entry, until it is full.
+    mutating func add(_ entry: Entry, at position: Int64, of group: StoredGroup) {
+        guard let record = record(in: entry) else { return }
+        var revision = record.firstRevision
+        for event in JSONArray.elements(record.events) {
+            if revision > after {
+                events.append(
+                    StoredEvent(
+                        position: position, shard: events.last?.shard ?? group.name, index: entry.index,
+                        term: entry.term, entity: entity, revision: revision, event: event,
+                        version: record.details?.version ?? 1, request: record.request, caller: record.caller,
+                        recordedAt: record.recordedAt))
+                bytes += event.count
+                if isFull { return }
+            }
+            revision &+= 1
+        }
     }
 }
 

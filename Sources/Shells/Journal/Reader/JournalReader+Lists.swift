@@ -102,7 +102,7 @@ extension JournalReader {
     /// Passes committed events to `body`, in the order in which this node wrote them, until it returns false.
     ///
     /// - Parameter entity: only entities with this id, of any kind.
-    /// - Complexity: one pass over the file; for one entity, four bytes per entry of the file plus that entity's rows.
+    /// - Complexity: one pass over the file; for one entity, as in `events` for each shard.
     public func forEachEvent(entity: String? = nil, _ body: (ListedEvent) -> Bool) throws(JournalError) {
         guard let entity else {
             let row = try connection.prepare(Self.listing)
@@ -131,22 +131,22 @@ extension JournalReader {
 
     private func positions(of entity: String) throws(JournalError) -> [Int64] {
         let hash = Array(entity.utf8).withUnsafeBytes { JournalRow.entityHash($0) }
-        var found: Set<Int64> = []
-        let segment = try connection.prepare("SELECT id, count, positions, entities FROM segments")
-        while try segment.step() {
-            // Most segments do not contain the entity, so their positions need not be decoded.
-            let offsets = PositionCodec.offsets(of: hash, in: segment.borrowed(3))
-            guard !offsets.isEmpty else { continue }
-            guard let positions = PositionCodec.decode(segment.borrowed(2), count: Int(segment.integer(1))),
-                offsets.last! < positions.count
-            else { throw .corrupt(path, "segment \(segment.integer(0)) is malformed") }
-            for offset in offsets { found.insert(positions[offset]) }
-        }
-        for (_, run) in log.index.all {
-            for (offset, candidate) in run.hashes.enumerated() where candidate == hash {
-                found.insert(run.positions[offset])
+        var found = Set(try log.entities?.positions(of: Array(entity.utf8)) ?? [])
+        func add(_ run: PositionIndex.Run) {
+            for (position, candidate) in zip(run.positions, run.hashes) where candidate == hash {
+                found.insert(position)
             }
         }
+        let replicas = try connection.prepare("SELECT DISTINCT replica FROM segments")
+        let segment = try connection.prepare(Segment.select + " WHERE replica = ?1 AND first_index >= ?2")
+        while try replicas.step() {
+            let start = try log.indexedEnd(replicas.integer(0), from: .zero)?.index ?? .zero
+            segment.bind([.integer(replicas.integer(0)), .unsigned(start.rawValue)])
+            while try segment.step() {
+                if Segment.has(hash, segment) { add(try Segment(segment).run) }
+            }
+        }
+        for (_, run) in log.index.all { add(run) }
         return found.sorted()
     }
 

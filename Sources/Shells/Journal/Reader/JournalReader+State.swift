@@ -77,7 +77,7 @@ extension JournalReader {
         return runs
     }
 
-    private func entity(_ replica: Int64, _ entity: [UInt8]) throws(JournalError) -> EntityRow? {
+    func entity(_ replica: Int64, _ entity: [UInt8]) throws(JournalError) -> EntityRow? {
         let row = statements.entity
         row.bind(1, replica)
         row.bindText(2, copying: entity)

@@ -10,7 +10,11 @@ final class LogLookup {
     private let connection: Connection
     /// A reader sets it for each transaction; see `PositionIndex.pinned`.
     var index: PositionIndex
+    /// Nil for a file without its tables.
+    let entities: EntityIndex?
     private let row: Statement
+    private let rowBefore: Statement
+    private let segmentStarts: Statement
     private let segmentAt: Statement
     private let segmentLast: Statement
     private let segmentFirst: Statement
@@ -23,6 +27,14 @@ final class LogLookup {
         self.connection = connection
         self.index = index
         row = try connection.prepare("SELECT \(try JournalRow.columns(connection)) FROM journal WHERE position = ?1")
+        entities = try EntityIndex(connection)
+        rowBefore = try connection.prepare(
+            """
+            SELECT log_index, checksum FROM journal WHERE position < ?1 AND position >= ?1 - 256 AND replica = ?2
+            ORDER BY position DESC
+            """)
+        segmentStarts = try connection.prepare(
+            "SELECT first_index, positions FROM segments WHERE replica = ?1 ORDER BY first_index DESC")
         segmentAt = try connection.prepare(
             Segment.select + " WHERE replica = ?1 AND first_index <= ?2 ORDER BY first_index DESC LIMIT 1")
         segmentLast = try connection.prepare(Segment.select + " WHERE replica = ?1 ORDER BY first_index DESC LIMIT 1")
@@ -41,15 +53,29 @@ final class LogLookup {
 
     /// The entry at `index`; nil if there is no such row. Its checksum is not checked yet.
     func entry(_ replica: Int64, _ index: LogIndex, at position: Int64) throws(JournalError) -> Entry? {
+        guard let entry = try entry(replica, at: position), entry.index == index else { return nil }
+        return entry
+    }
+
+    /// The entry at a position that the index by entity lists. Its checksum is not checked yet.
+    func indexedEntry(_ replica: Int64, at position: Int64) throws(JournalError) -> Entry {
+        guard let entry = try entry(replica, at: position) else {
+            throw .corrupt(connection.path, "row \(position) of table `journal`, replica \(replica), is missing")
+        }
+        return entry
+    }
+
+    private func entry(_ replica: Int64, at position: Int64) throws(JournalError) -> Entry? {
         row.bind(1, position)
         guard try row.step() else { return nil }
         defer { row.reset() }
-        guard row.integer(0) == replica, row.unsigned(1) == index.rawValue else { return nil }
+        guard row.integer(0) == replica else { return nil }
         guard var entry = JournalRow.entry(row) else {
             throw .corrupt(connection.path, "row \(position) of table `journal` is not a valid entry")
         }
         if !scrubs.isEmpty, entry.type == .record, let record = try? EntryRecord(encoded: entry.payload),
-            isErased(record.entity, at: index, in: replica), let blank = BlankRecord.payload(erasing: entry.payload)
+            isErased(record.entity, at: entry.index, in: replica),
+            let blank = BlankRecord.payload(erasing: entry.payload)
         {
             entry.payload = blank
         }
@@ -65,6 +91,52 @@ final class LogLookup {
     func entry(_ replica: Int64, _ index: LogIndex) throws(JournalError) -> Entry? {
         guard let position = try positions(replica, from: index, limit: 1).first else { return nil }
         return try entry(replica, index, at: position)
+    }
+
+    /// The checksum of the entry before the one at `position`, if its row is near. That saves decoding a segment.
+    func nearChecksum(before index: LogIndex, at position: Int64, in replica: Int64) throws(JournalError) -> UInt64? {
+        rowBefore.bind([.integer(position), .integer(replica)])
+        guard try rowBefore.step() else { return nil }
+        defer { rowBefore.reset() }
+        return rowBefore.unsigned(0) &+ 1 == index.rawValue ? rowBefore.unsigned(1) : nil
+    }
+
+    /// The start of a segment such that the index by entity lists all entries before it. Later ones are found by their
+    /// hashes. Nil if the index is of no use for entries from `from` on.
+    func indexedEnd(_ replica: Int64, from: LogIndex) throws(JournalError) -> (index: LogIndex, position: Int64)? {
+        guard let listed = try entities?.listedThrough(), listed > 0 else { return nil }
+        segmentStarts.bind(1, replica)
+        defer { segmentStarts.reset() }
+        while try segmentStarts.step(), segmentStarts.unsigned(0) > from.rawValue {
+            guard let position = PositionCodec.first(segmentStarts.borrowed(1)), position <= listed else { continue }
+            return (LogIndex(segmentStarts.unsigned(0)), position)
+        }
+        return nil
+    }
+
+    /// Calls `body` with an entity's records, newest first, until it returns false.
+    ///
+    /// - Returns: whether it has seen all.
+    func forEachRecord(
+        of entity: [UInt8], in replica: Int64, _ range: Range<LogIndex>, _ body: (LogIndex, EntryRecord) -> Bool
+    ) throws(JournalError) -> Bool {
+        let end = try indexedEnd(replica, from: range.lowerBound)
+        let rest = min(end?.index ?? range.lowerBound, range.upperBound)..<range.upperBound
+        let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
+        guard try forEachRecord(hash: hash, in: replica, rest, { $1.entity != entity || body($0, $1) }) else {
+            return false
+        }
+        guard let end, let entities else { return true }
+        let start = try positions(replica, from: range.lowerBound, limit: 1).first ?? 0
+        return try entities.forEachPosition(
+            of: entity, in: replica, min(start, end.position)..<end.position, isReversed: true
+        ) { position throws(JournalError) in
+            let entry = try indexedEntry(replica, at: position)
+            guard range.contains(entry.index), entry.type == .record,
+                let record = try? EntryRecord(encoded: entry.payload), record.entity == entity
+            else { return true }
+            return body(entry.index, record)
+        }
     }
 
     /// Calls `body` with the records whose entity has this hash, newest first, until it returns false.
@@ -94,8 +166,7 @@ final class LogLookup {
             [.unsigned(range.upperBound.rawValue)])
         defer { segment.reset() }
         while try segment.step(), segment.unsigned(2) &+ segment.unsigned(3) > range.lowerBound.rawValue {
-            // Most segments do not contain the entity, so their positions need not be decoded.
-            guard !PositionCodec.offsets(of: hash, in: segment.borrowed(5)).isEmpty else { continue }
+            guard Segment.has(hash, segment) else { continue }
             guard try visit(Segment(segment).run) else { return false }
         }
         return true
@@ -139,6 +210,11 @@ struct Segment {
         else { throw .corrupt(row.path, "segment \(id) of replica \(replica) is malformed") }
         self.positions = positions
         self.hashes = hashes
+    }
+
+    /// Whether the current row of `select` has this hash. Most have not, and need not be decoded.
+    static func has(_ hash: UInt32, _ row: Statement) -> Bool {
+        !PositionCodec.offsets(of: hash, in: row.borrowed(5)).isEmpty
     }
 
     /// The index after the last.
@@ -295,6 +371,12 @@ enum PositionCodec {
             previous = position
         }
         return positions.count == count ? positions : nil
+    }
+
+    /// The first position; nil if the bytes begin with none.
+    static func first(_ bytes: UnsafeRawBufferPointer) -> Int64? {
+        guard let last = bytes.firstIndex(where: { $0 < 0x80 }) else { return nil }
+        return decode(UnsafeRawBufferPointer(rebasing: bytes[...last]), count: 1)?.first
     }
 
     static func encode(hashes: some Collection<UInt32>) -> [UInt8] {

@@ -88,7 +88,7 @@ public struct Verification: Hashable, Sendable {
 }
 
 /// Reads a whole journal: recomputes every checksum, follows every group's chain from its first entry to its last, and
-/// compares the index of positions with the rows.
+/// compares `segments` and the index by entity with the rows.
 ///
 /// Uses one read transaction, so it ignores what a node writes meanwhile. Other threads rebuild the states from the
 /// rows that this one reads.
@@ -214,6 +214,7 @@ final class Verifier {
     private func readJournal(_ part: Part) throws(JournalError) {
         let flushed = try FileRow.read(reader.connection).flushedThrough
         var segments = try SegmentWalk(reader.connection)
+        var index = try IndexCheck(reader.connection)
         // A retired replica has no chain: its rows are ignored until they are deleted.
         typealias Checks = (chain: Chain?, cursor: SegmentWalk.Cursor)
         var checksByReplica: [Int64: Checks] = [:]
@@ -234,6 +235,7 @@ final class Verifier {
             if position <= flushed {
                 try segments.pass(row, head.index, checks.cursor, position) { found.note($0) }
             }
+            index.pass(row, head.replica, position)
             guard let chain = checks.chain, head.index >= chain.first else { continue }
             // Rows that wait for their deletion are not verified, and do not count.
             found.entries += 1
@@ -244,6 +246,7 @@ final class Verifier {
             }
         }
         try segments.end { found.note($0) }
+        for problem in try index.problems(flushedThrough: flushed) { found.note(problem) }
         progress(entries)
     }
 
