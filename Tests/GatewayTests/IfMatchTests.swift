@@ -105,9 +105,52 @@ import Testing
         }
     }
 
+    @Test func `an erased id counts as an entity without events`() async throws {
+        try await GatewayStage.runNode { address in
+            for round in 1...2 {
+                let fields = ["If-None-Match: *", "Idempotency-Key: create-\(round)"]
+                let created = try await increment(5, fields, at: address)
+                #expect(created.status == 200 && created.json["reply"]?.integer == 5, "\(created)")
+                #expect(try await increment(5, fields, at: address).body == created.body)
+                #expect(try await increment(5, ["If-None-Match: *"], at: address).status == 412)
+                #expect(try await HTTPAnswer.to("DELETE", "/v1/entities/counter/alice", at: address).status == 200)
+                #expect(try await increment(5, fields, at: address).errorCode == "erased")
+                #expect(try await increment(5, ["If-Match: \"0\""], at: address).status == 412)
+            }
+        }
+    }
+
+    @Test func `a command takes a list of revisions, in which weak tags never match`() async throws {
+        try await GatewayStage.runNode { address in
+            let steps = [
+                (#"W/"0""#, 412), (#""7", "0""#, 200), (#""0","2""#, 412), (#"W/"1", "5""#, 412),
+                (#"W/"0" ,, "1""#, 200), (#""0", "1""#, 412), (#""1", "2", "3""#, 200),
+            ]
+            for (list, status) in steps {
+                let answer = try await increment(1, ["If-Match: \(list)"], at: address)
+                #expect(answer.status == status, "\(list): \(answer)")
+            }
+            let fields = [#"If-Match: "3""#, #"If-Match: "4""#, "Idempotency-Key: a"]
+            let first = try await increment(1, fields, at: address)
+            #expect(first.json["reply"]?.integer == 4, "\(first)")
+            #expect(try await increment(1, fields, at: address).body == first.body)
+        }
+    }
+
+    @Test func `a page may send conditions and the fields of a trace`() async throws {
+        let site = "https://shop.example"
+        try await GatewayStage.runNode(change: { $0.origins = [site] }) { address in
+            let asked = try await HTTPAnswer.to(
+                "OPTIONS", "/v1/entities/counter/alice", ["Origin: \(site)", "Access-Control-Request-Method: GET"],
+                at: address)
+            let allowed = asked.fields["access-control-allow-headers"]?.split(separator: ", ") ?? []
+            #expect(Set(allowed).isSuperset(of: ["If-Match", "If-None-Match", "Traceparent", "Tracestate", "Baggage"]))
+        }
+    }
+
     @Test func `an invalid revision is refused, not ignored`() async throws {
         try await GatewayStage.runNode { address in
-            for value in ["0", "\"\"", "\"x\"", "\"-1\"", "W/\"0\"", "\"0\", \"1\"", "\"99999999999999999999\""] {
+            for value in ["0", "\"\"", "\"x\"", "\"-1\"", "W/0", "\"0\", *", ",", "\"99999999999999999999\""] {
                 let answer = try await increment(1, ["If-Match: \(value)"], at: address)
                 #expect(answer.status == 400 && answer.errorCode == "malformed", "\(value): \(answer)")
             }

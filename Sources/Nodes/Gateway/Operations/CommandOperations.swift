@@ -37,8 +37,9 @@ extension Parameter {
         "Seconds to wait for the end of the command's messages and effects, and of the commands that follow them.",
         .integer(in: 0...60))
     fileprivate static let ifMatch = Parameter(
-        "If-Match", in: .header, "Nothing happens unless the entity is at this revision: the ETag of its state.",
-        .matching(#"("[0-9]{1,19}"|\*)"#))
+        "If-Match", in: .header,
+        "Nothing happens unless the entity is at one of these revisions: the ETag of its state. Weak tags never match.",
+        .matching(#"((W/)?"[0-9]{1,19}"(, ?(W/)?"[0-9]{1,19}")*|\*)"#))
 }
 
 private let receipt = JSONValue.record(["shard": .text, "index": .count, "term": .count, "revision": .count])
@@ -58,11 +59,12 @@ private func command(_ request: APIRequest) async throws -> Answer {
     let target = request.target
     try EntityID.validate(target.id)
     let key = try idempotencyKey(request.fields)
-    let revision = try expectedRevision(request.fields)
+    let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
     let wait = target.query.isEmpty ? nil : try request.number(.flowLimit)
     var command = EntityCommand(
         kind: target.kind, entity: target.id, name: target.name, payload: try await request.body(), request: key,
-        expectedRevision: revision, caller: request.caller?.name)
+        caller: request.caller?.name)
+    if let condition { command.expectedRevision = try await condition.revision(for: request) }
     command.traceparent = request.fields[.traceparent].flatMap(Traceparent.init)
     let response = await request.loop.perform(.command(command))
     // Without the kind's code, this node cannot tell a query from a command.
@@ -114,26 +116,6 @@ func idempotencyKey(_ fields: HTTPFields) throws(Failure) -> RequestID? {
         throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters")
     }
     return try RequestID(key: text)
-}
-
-/// The revision in an `If-Match` field, as the ETag of a state gives it; nil if any is accepted.
-private func expectedRevision(_ fields: HTTPFields) throws(GatewayError) -> UInt64? {
-    if let field = fields[.ifNoneMatch] {
-        guard field == "*", fields[.ifMatch] == nil else {
-            throw .malformed(
-                "a command takes only If-None-Match: *, without If-Match; it then requires an entity without events")
-        }
-        return 0
-    }
-    guard let field = fields[.ifMatch], field != "*" else { return nil }
-    let tag = field.utf8
-    guard tag.count > 2, tag.first == UInt8(ascii: "\""), tag.last == UInt8(ascii: "\""),
-        let revision = UInt64(decimal: String(field.dropFirst().dropLast()))
-    else {
-        throw .malformed(
-            "If-Match takes one revision in double quotes, as the ETag of the entity's state has it: \"15\"")
-    }
-    return revision
 }
 
 /// Written by hand for speed, as every command is answered with it.

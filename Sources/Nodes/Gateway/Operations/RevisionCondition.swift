@@ -1,0 +1,79 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+/// A command's `If-Match` or `If-None-Match` (RFC 9110 §13.1).
+///
+/// An owner compares one revision. Where several would do, a read finds the one to name. If the entity changes between
+/// that read and the command, the command fails.
+enum RevisionCondition {
+    /// Ascending, and not empty.
+    case oneOf([UInt64])
+    case withoutEvents
+
+    /// Nil if any revision will do. That includes `If-Match: *`, as every id has a state.
+    init?(match: String?, noneMatch: String?) throws(GatewayError) {
+        if let noneMatch {
+            guard noneMatch == "*", match == nil else {
+                throw .malformed(
+                    "a command takes only If-None-Match: *, without If-Match; it then requires an entity without events"
+                )
+            }
+            self = .withoutEvents
+        } else if let match, match != "*" {
+            self = .oneOf(try Self.revisions(in: match))
+        } else {
+            return nil
+        }
+    }
+
+    private static func revisions(in list: String) throws(GatewayError) -> [UInt64] {
+        var revisions: [UInt64] = []
+        let tags = list.split { $0 == "," || $0 == " " || $0 == "\t" }
+        guard !tags.isEmpty else { throw invalidList }
+        for tag in tags {
+            let isWeak = tag.hasPrefix("W/")
+            let quoted = tag.dropFirst(isWeak ? 2 : 0)
+            guard quoted.first == "\"", quoted.last == "\"",
+                let revision = UInt64(decimal: String(quoted.dropFirst().dropLast()))
+            else { throw invalidList }
+            if !isWeak { revisions.append(revision) }
+        }
+        guard !revisions.isEmpty else {
+            throw GatewayError(
+                .preconditionFailed, Failure.Code.revisionMismatch.rawValue,
+                "a weak tag never fits If-Match; nothing happened. A proxy that compresses may have added the W/: "
+                    + "send the revision without it.")
+        }
+        return revisions.sorted()
+    }
+
+    private static let invalidList = GatewayError.malformed(
+        "If-Match takes revisions in double quotes, as the ETag of the entity's state has it: \"15\"")
+
+    /// The revision that the command must expect. The owner also gets a command that will not fit, as it may be the
+    /// retry of one that did.
+    func revision(for request: APIRequest) async throws -> UInt64 {
+        switch self {
+        case .oneOf(let revisions):
+            guard revisions.count > 1 else { return revisions[0] }
+            let current = try await Self.currentRevision(request)
+            return revisions.last { $0 <= current } ?? revisions[0]
+        case .withoutEvents:
+            // A state that cannot be read does not keep the command from its own answer.
+            guard let current = try? await Self.currentRevision(request), current > 0 else { return 0 }
+            // An erasure takes a revision, but leaves no event.
+            do {
+                _ = try await request.events(after: current - 1, from: .zero, limit: 1, .linearizable)
+                return 0
+            } catch {
+                return (error as? Failure)?.code == .erased ? current : 0
+            }
+        }
+    }
+
+    private static func currentRevision(_ request: APIRequest) async throws -> UInt64 {
+        try await request.query("", payload: []).revision
+    }
+}
