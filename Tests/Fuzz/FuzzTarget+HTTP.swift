@@ -1,4 +1,3 @@
-import HTTPTypes
 import HoldfastPrimitives
 import NIOCore
 
@@ -26,8 +25,8 @@ extension FuzzTarget {
                 while let part = try parser.next(&input) {
                     switch part {
                     case .head(let head):
-                        parts.append("\(head.request) \(head.length) \(head.keepsAlive) \(head.expectsContinue)")
-                    case .body(let piece): body += piece.readableBytesView
+                        parts.append("\(head)")
+                    case .body(let piece): body += piece
                     case .end:
                         parts += ["\(body)", "."]
                         body = []

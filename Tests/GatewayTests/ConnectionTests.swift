@@ -32,6 +32,28 @@ import Testing
         }
     }
 
+    /// Unknown paths are answered at once, reads when the node answers, and health checks by a task.
+    @Test func `pipelined requests are answered in their order, however each is answered`() async throws {
+        let paths = ["/v1/entities/counter/a", "/nothing", "/healthz", "/nothing", "/v1/entities/counter/a"]
+        let all = paths + repeatElement("/nothing", count: 3_000) + paths
+        try await GatewayStage.runNode { address in
+            try await HTTPConnection.with(address) { reader, writer in
+                let requests = all.enumerated().map { number, path in
+                    "GET \(path) HTTP/1.1\r\nHost: a\r\nIdempotency-Key: \(number)\r\n\r\n"
+                }
+                async let sent: Void = { [outbound = writer.outbound] in
+                    try await outbound.write(ByteBuffer(string: requests.joined()))
+                    outbound.finish()
+                }()
+                try await reader.readToEnd()
+                try await sent
+                let lines = reader.received.split(separator: 0x0D).map { String(decoding: $0, as: UTF8.self) }
+                #expect(lines.filter { $0.hasPrefix("\nX-Request-ID") } == all.indices.map { "\nX-Request-ID: \($0)" })
+                #expect(lines.count { $0.hasSuffix("HTTP/1.1 200 OK") } == 6)
+            }
+        }
+    }
+
     @Test func `a body in pieces is joined, and Expect: 100-continue is answered`() async throws {
         try await GatewayStage.runNode { address in
             try await HTTPConnection.with(address) { reader, writer in

@@ -12,7 +12,7 @@ import Testing
 @Suite struct EntityRoutesTests {
     private static func request(_ method: HTTPRequest.Method, _ path: String, key: String? = nil) -> HTTPRequest {
         var request = HTTPRequest(method: method, scheme: "http", authority: "shop.example", path: path)
-        request.headerFields[.idempotencyKey] = key
+        request.headerFields[.init("Idempotency-Key")!] = key
         return request
     }
 

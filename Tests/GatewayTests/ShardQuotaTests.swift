@@ -15,32 +15,15 @@ import Testing
         (0..<200).map { Array("e\($0)".utf8) }.filter { (try? EntityID(utf8: $0))?.shard(of: 2) == shard }
     }
 
-    @Test func `a stuck shard cannot take the slots of other shards`() async throws {
+    @Test func `a stuck shard cannot take the slots of other shards`() throws {
         let quota = ShardQuota(20, backend, shards: ["counter": 2])
         let (stuck, sound) = (ids(in: 0), ids(in: 1))
-        let refused = Count()
-        await withTaskGroup(of: Void.self) { group in
-            for id in stuck.prefix(30) {
-                group.addTask {
-                    do {
-                        try await quota.with("counter", id) {
-                            try? await Task.sleep(for: .seconds(60))
-                        }
-                    } catch { refused.value.withLock { $0 += 1 } }
-                }
-            }
-            let end = ContinuousClock.now + .seconds(20)
-            while refused.value.withLock({ $0 }) < 14, ContinuousClock.now < end { await Task.yield() }
-            #expect(refused.value.withLock { $0 } == 14, "16 of 20 slots are taken")
-            for id in sound.prefix(40) {
-                let answer = try? await quota.with("counter", id) { 1 }
-                #expect(answer == 1)
-            }
-            group.cancelAll()
-        }
-        // Slots are given back.
-        let answer = try await quota.with("counter", stuck[0]) { 2 }
-        #expect(answer == 2)
+        let taken = stuck.prefix(30).compactMap { try? quota.acquire("counter", $0) }
+        #expect(taken.count == 16)
+        for id in sound.prefix(40) { quota.release(try quota.acquire("counter", id)) }
+        #expect(throws: GatewayError.self) { try quota.acquire("counter", stuck[0]) }
+        for slot in taken { quota.release(slot) }
+        #expect(try quota.acquire("counter", stuck[0]) != nil)
     }
 
     @Test func `requests are not limited while their kind's shards are unknown`() throws {
@@ -62,7 +45,8 @@ import Testing
         let quota = ShardQuota(1, backend)
         let end = ContinuousClock.now + .seconds(20)
         while lookUps.value.withLock({ $0 }) < 2, ContinuousClock.now < end {
-            try await quota.with("cart", Array("a".utf8)) { try await Task.sleep(for: .milliseconds(1)) }
+            quota.release(try quota.acquire("cart", Array("a".utf8)))
+            try await Task.sleep(for: .milliseconds(1))
         }
         #expect(lookUps.value.withLock { $0 } >= 2)
     }

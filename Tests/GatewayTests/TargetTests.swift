@@ -6,8 +6,11 @@ import Testing
 
 @Suite struct TargetTests {
     @Test func `a Kelvin sign in a header's name does not match K`() throws {
-        #expect(try RequestHead.field(Array("Idempotency-Key: a".utf8)).name == .idempotencyKey)
-        #expect(throws: GatewayError.self) { try RequestHead.field(Array("Idempotency-\u{212A}ey: a".utf8)) }
+        #expect("Idempotency-Key".withBytes(RequestFields.Name.init) == .idempotencyKey)
+        #expect("Idempotency-\u{212A}ey".withBytes(RequestFields.Name.init) == nil)
+        #expect(throws: GatewayError.self) {
+            try "Idempotency-\u{212A}ey: a".withBytes { _ = try RequestHead.field($0) }
+        }
     }
 
     @Test func `a combining mark does not hide the separator before it`() throws {

@@ -101,9 +101,10 @@ import Tracing
 
     @Test func `a tracer reads a request's headers case-insensitively`() {
         let extractor = Responder.FieldsExtractor()
-        #expect(extractor.extract(key: "traceparent", from: [.init("TraceParent")!: "00-a-b-01"]) == "00-a-b-01")
-        #expect(extractor.extract(key: "traceparent", from: [:]) == nil)
-        #expect(extractor.extract(key: "not a name", from: [:]) == nil)
+        let fields = RequestFields([.init("TraceParent")!: "00-a-b-01"])
+        #expect(extractor.extract(key: "traceparent", from: fields) == "00-a-b-01")
+        #expect(extractor.extract(key: "traceparent", from: RequestFields()) == nil)
+        #expect(extractor.extract(key: "not a name", from: RequestFields()) == nil)
     }
 
     @Test func `there is no tracer unless one is bootstrapped`() {

@@ -12,22 +12,30 @@ struct Answer: Sendable {
     }
 
     var status: HTTPResponse.Status
-    var fields: HTTPFields
-    var body = Body.bytes([])
+    var headFields: AnswerFields
+    var body: Body
     /// Whether to close the connection without reading the rest of the request.
     var closesConnection = false
+
+    var fields: HTTPFields {
+        get { headFields.list }
+        set { headFields = .list(newValue) }
+    }
 }
 
 extension Answer {
+    init(status: HTTPResponse.Status, fields: HTTPFields, body: Body = .bytes([])) {
+        self.init(status: status, headFields: .list(fields), body: body)
+    }
+
     init(_ status: HTTPResponse.Status = .ok, type: String, _ bytes: [UInt8]) {
         self.init(status: status, fields: [.contentType: type, .cacheControl: "no-store"], body: .bytes(bytes))
     }
 
-    init(_ status: HTTPResponse.Status = .ok, encoded json: [UInt8]) {
-        self.init(status: status, fields: Self.jsonFields, body: .bytes(json))
+    /// - Parameter revision: becomes the ETag.
+    init(_ status: HTTPResponse.Status = .ok, encoded json: [UInt8], revision: UInt64? = nil) {
+        self.init(status: status, headFields: .json(revision: revision), body: .bytes(json))
     }
-
-    private static let jsonFields = Answer(type: "application/json", []).fields
 
     /// Traps if `value` cannot be encoded; the values passed here consist of numbers, text and checked JSON.
     init(_ status: HTTPResponse.Status = .ok, json value: some Encodable) {

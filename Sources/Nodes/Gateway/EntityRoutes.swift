@@ -54,16 +54,18 @@ public final class EntityRoutes: Sendable {
     ///   - request: the unmodified request, with its whole path.
     ///   - body: the whole body.
     public func answer(to request: HTTPRequest, body: [UInt8] = []) async -> Response {
+        let head = RequestHead(request)
         let bytesMax = responder.configuration.bodyBytesMax
-        guard responder.requests.acquire(isLimited: responder.isLimited(request.method, request.path ?? "")) else {
-            let refusal = responder.refusal(.tooManyRequests(responder.requests.limit), of: request.headerFields)
+        guard responder.requests.acquire(isLimited: responder.isLimited(head.method, head.target)) else {
+            let refusal = responder.refusal(.tooManyRequests(responder.requests.limit), of: head.fields)
             return Response(refusal, to: request)
         }
         defer { responder.requests.release() }
-        let answer = await responder.answer(request, on: loop) { () throws(GatewayError) in
-            guard body.count <= bytesMax else { throw .bodyTooLarge(bytesMax) }
-            return body
-        }
+        let body: OpenRequest.Body =
+            body.count <= bytesMax
+            ? .arrived(body) : .awaited { () throws(GatewayError) in throw .bodyTooLarge(bytesMax) }
+        let open = responder.open(head, body, on: loop)
+        let answer = responder.close(open, with: await open.answer(after: responder.firstStep(of: open)))
         return Response(answer, to: request)
     }
 

@@ -56,15 +56,6 @@ final class ShardQuota: Sendable {
         state.withLock { for (kind, count) in shards { $0.add(kind, shards: count) } }
     }
 
-    /// Runs `body` if the entity's shard may have another request.
-    func with<Value: Sendable>(
-        _ kind: String, _ id: [UInt8], _ body: () async throws -> Value
-    ) async throws -> Value {
-        let slot = try acquire(kind, id)
-        defer { release(slot) }
-        return try await body()
-    }
-
     /// Nil if the shard is not known, so that the request is not counted.
     func acquire(_ kind: String, _ id: [UInt8]) throws(GatewayError) -> Slot? {
         guard let shards = shards(of: kind), let entity = try? EntityID(utf8: id) else { return nil }

@@ -71,39 +71,51 @@ final class Responder: Sendable {
     /// requests, as a page cannot see why its browser's preflight failed.
     func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
         guard method != .options else { return false }
-        return target.utf8.starts(with: "/v1/entities/".utf8) || target.utf8.starts(with: "/v1/batch".utf8)
-            || target.utf8.starts(with: "/v1/aggregates/".utf8) || application.serves(target)
+        let isOfEntities = target.withBytes { path in
+            path.starts(with: "/v1/entities/".utf8) || path.starts(with: "/v1/batch".utf8)
+                || path.starts(with: "/v1/aggregates/".utf8)
+        }
+        return isOfEntities || application.serves(target)
     }
 
     // MARK: Answers
 
-    /// An answer, and its route in metrics and spans.
-    private typealias Labelled = (answer: Answer, label: String)
+    /// Begins to answer a request. The caller takes the steps from `firstStep`, and passes their answer to `close`.
+    func open(_ head: RequestHead, _ body: OpenRequest.Body, on loop: GatewayLoop) -> OpenRequest {
+        OpenRequest(head, body, id: requestID(head.fields), on: loop)
+    }
 
-    func answer(_ head: HTTPRequest, on loop: GatewayLoop, body: @escaping APIRequest.BodyReader) async -> Answer {
-        let id = requestID(head.headerFields)
-        let begun = ContinuousClock.now
-        let result: Labelled =
-            if let preflight = browsers.preflight(head) {
-                (preflight, "preflight")
-            } else if let tracer = configuration.tracer {
-                await Self.inSpan(head, tracer) { await route(head, id, loop, body) }
-            } else {
-                await route(head, id, loop, body)
-            }
-        return complete(result, id, head.headerFields, after: .now - begun)
+    func firstStep(of request: OpenRequest) -> AnswerStep {
+        if let preflight = browsers.preflight(request.head) {
+            request.routing.withLock { $0.label = "preflight" }
+            return .answer(preflight)
+        }
+        guard let tracer = configuration.tracer else { return request.step { try route(request) } }
+        // A span belongs to a task.
+        return .task { [self] in
+            await Self.inSpan(request, tracer) { await request.answer(after: request.step { try route(request) }) }
+        }
+    }
+
+    /// Counts the request as answered, and completes its answer.
+    func close(_ request: OpenRequest, with answer: consuming Answer) -> Answer {
+        let routing = request.routing.withLock { $0 }
+        shards.release(routing.slot)
+        durations.record(routing.label, answer.status, .now - request.begun)
+        return complete(answer, request.id, request.head.fields)
     }
 
     /// The answer to a request that is refused without further processing.
     /// - Parameter fields: the request's fields that have arrived.
-    func refusal(_ error: GatewayError, of fields: HTTPFields) -> Answer {
+    func refusal(_ error: GatewayError, of fields: RequestFields) -> Answer {
         let id = requestID(fields)
-        return complete((error.answer(requestID: id), "refused"), id, fields, after: .zero)
+        durations.record("refused", error.status, .zero)
+        return complete(error.answer(requestID: id), id, fields)
     }
 
     /// The id to find a request by in answers and logs: the client's key, or a generated one.
-    private func requestID(_ fields: HTTPFields) -> String {
-        if let key = fields.value(of: .idempotencyKey), Limits.requestKeyBytes.contains(key.utf8.count),
+    private func requestID(_ fields: RequestFields) -> String {
+        if let key = fields[.idempotencyKey], Limits.requestKeyBytes.contains(key.utf8.count),
             key.isVisibleASCII
         {
             return key
@@ -111,57 +123,56 @@ final class Responder: Sendable {
         return requestIDPrefix + String(requestIDCount.wrappingAdd(1, ordering: .relaxed).newValue)
     }
 
-    private func complete(_ result: Labelled, _ requestID: String, _ fields: HTTPFields, after time: Duration) -> Answer
-    {
-        var answer = result.answer
-        durations.record(result.label, answer.status, time)
+    private func complete(_ answer: consuming Answer, _ requestID: String, _ fields: RequestFields) -> Answer {
         browsers.share(&answer, with: fields)
-        answer.fields[.requestID] = requestID
-        answer.fields[.contentTypeOptions] = "nosniff"
+        answer.headFields.complete(requestID: requestID)
         return answer
     }
 
     // MARK: Routing
 
-    private func route(
-        _ head: HTTPRequest, _ requestID: String, _ loop: GatewayLoop, _ body: @escaping APIRequest.BodyReader
-    ) async -> Labelled {
-        var label = "none"
-        do {
-            if head.method == .options, head.path == "*" {
-                return (try Self.otherMethod(.options, than: HTTPOperation.all + application.operations), label)
-            }
-            try Self.checkImplemented(head.method)
-            let target = try RequestTarget(head.path ?? "/", or: application.routes)
-            let names = target.name.isEmpty ? KindNames.Names() : await kinds.names(of: target.kind)
-            let operations = target.route.operations(named: target.name, names)
-            let method = head.method == .head ? .get : head.method
-            let operation = operations.first { $0.method == method }
-            label = (operation ?? operations.first)?.label ?? label
-            let caller = try authorize(head, target, for: operation ?? target.route.leastRestricted)
-            guard let operation else { return (try Self.otherMethod(head.method, than: operations), label) }
-            if !operation.allowsForeignPages { try browsers.checkOrigin(head) }
-            try operation.check(target.query)
-            let request = APIRequest(
-                id: requestID, method: head.method, target: target, fields: head.headerFields, caller: caller,
-                responder: self,
-                loop: loop, readBody: body)
-            if operation.body != nil { try request.checkMediaType() }
-            guard operation.isLimitedByShard else { return (try await operation.handler(request), label) }
-            return (try await shards.with(target.kind, target.id) { try await operation.handler(request) }, label)
-        } catch {
-            return (GatewayError(error).answer(requestID: requestID), label)
+    private func route(_ request: OpenRequest) throws -> AnswerStep {
+        let head = request.head
+        if head.method == .options, head.target == "*" {
+            return .answer(try Self.otherMethod(.options, than: HTTPOperation.all + application.operations))
+        }
+        try Self.checkImplemented(head.method)
+        let target = try RequestTarget(head.target, or: application.routes)
+        if let names = target.name.isEmpty ? KindNames.Names() : kinds.knownNames(of: target.kind) {
+            return try route(request, to: target, names)
+        }
+        return .task { [self] in
+            try await request.loop.answer(after: route(request, to: target, await kinds.names(of: target.kind)))
         }
     }
 
+    private func route(_ open: OpenRequest, to target: RequestTarget, _ names: KindNames.Names) throws -> AnswerStep {
+        let head = open.head
+        let operations = target.route.operations(named: target.name, names)
+        let method = head.method == .head ? .get : head.method
+        let operation = operations.first { $0.method == method }
+        if let label = (operation ?? operations.first)?.label { open.routing.withLock { $0.label = label } }
+        let caller = try authorize(head, target, for: operation ?? target.route.leastRestricted)
+        guard let operation else { return .answer(try Self.otherMethod(head.method, than: operations)) }
+        if !operation.allowsForeignPages { try browsers.checkOrigin(head) }
+        try operation.check(target.query)
+        let request = APIRequest(open, target: target, caller: caller, responder: self)
+        if operation.body != nil { try request.checkMediaType() }
+        if operation.isLimitedByShard {
+            let slot = try shards.acquire(target.kind, target.id)
+            open.routing.withLock { $0.slot = slot }
+        }
+        return try operation.firstStep(request)
+    }
+
     /// - Returns: nil if no token is needed.
-    private func authorize(_ head: HTTPRequest, _ target: RequestTarget, for operation: HTTPOperation) throws
+    private func authorize(_ head: RequestHead, _ target: RequestTarget, for operation: HTTPOperation) throws
         -> AccessCaller?
     {
         try browsers.checkHost(head)
         var caller: AccessCaller?
         if let access, let role = operation.role {
-            caller = try access.admit(head.headerFields.value(of: .authorization), for: role)
+            caller = try access.admit(head.fields[.authorization], for: role)
             try caller?.limits.check(
                 kind: target.kind.isEmpty ? nil : target.kind, id: target.hasID ? target.id : nil, name: target.name,
                 operation.scope)
@@ -206,24 +217,25 @@ final class Responder: Sendable {
     // MARK: Tracing
 
     /// Creates the request's span within the client's trace (W3C Trace Context, if the tracer supports it).
-    private static func inSpan(
-        _ head: HTTPRequest, _ tracer: any Tracer, _ body: () async -> Labelled
-    ) async -> Labelled {
+    private static func inSpan(_ request: OpenRequest, _ tracer: any Tracer, _ body: () async -> Answer) async -> Answer
+    {
+        let head = request.head
         var context = InstrumentationContext.current ?? .topLevel
-        tracer.extract(head.headerFields, into: &context, using: FieldsExtractor())
+        tracer.extract(head.fields, into: &context, using: FieldsExtractor())
         return await tracer.withAnySpan(head.method.rawValue, context: context, ofKind: .server) { span in
-            let (answer, route) = await body()
+            let answer = await body()
+            let route = request.routing.withLock { $0.label }
             // The route, not the path: span names should come from a fixed set, and the path names an entity.
             span.operationName = "\(head.method.rawValue) \(route)"
             span.attributes.set("http.request.method", value: .string(head.method.rawValue))
             span.attributes.set("http.route", value: .string(route))
             span.attributes.set("http.response.status_code", value: .int64(Int64(answer.status.code)))
             if answer.status.code >= 500 { span.setStatus(SpanStatus(code: .error)) }
-            return (answer, route)
+            return answer
         }
     }
 
     struct FieldsExtractor: Extractor {
-        func extract(key: String, from fields: HTTPFields) -> String? { HTTPField.Name(key).flatMap { fields[$0] } }
+        func extract(key: String, from fields: RequestFields) -> String? { fields[named: key] }
     }
 }

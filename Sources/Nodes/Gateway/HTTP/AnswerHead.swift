@@ -17,34 +17,38 @@ struct AnswerHead {
     }
 
     var status: HTTPResponse.Status
-    var fields: HTTPFields
+    var fields: AnswerFields
     var framing: Framing
     var date: String
     /// The value of the Connection field; nil if the client's version implies it.
     var connection: String?
 
     func write(to buffer: inout ByteBuffer) {
-        buffer.writeString(status == .ok ? "HTTP/1.1 200 OK\r\n" : "HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
-        for field in fields { buffer.write(field.name.rawName, field.value) }
-        buffer.write("Date", date)
+        if status == .ok {
+            buffer.writeStaticString("HTTP/1.1 200 OK\r\n")
+        } else {
+            buffer.write("HTTP/1.1 ", "\(status.code) \(status.reasonPhrase)")
+        }
+        fields.write(to: &buffer)
+        buffer.write("Date: ", date)
         switch framing {
         // A 204 has no Content-Length, and a 304 has no body (RFC 9110 §8.6).
         case .length where status == .noContent || status == .notModified: break
-        case .length(let length): buffer.write("Content-Length", String(length))
-        case .chunks: buffer.write("Transfer-Encoding", "chunked")
+        case .length(let length): buffer.write("Content-Length: ", String(length))
+        case .chunks: buffer.write("Transfer-Encoding: ", "chunked")
         case .untilClose, .none: break
         }
-        if let connection { buffer.write("Connection", connection) }
-        buffer.writeString("\r\n")
+        if let connection { buffer.write("Connection: ", connection) }
+        buffer.writeStaticString("\r\n")
     }
 }
 
 extension ByteBuffer {
-    fileprivate mutating func write(_ name: String, _ value: String) {
-        writeString(name)
-        writeStaticString(": ")
+    /// Writes a line of a head.
+    mutating func write(_ start: StaticString, _ value: String, _ end: StaticString = "\r\n") {
+        writeStaticString(start)
         writeString(value)
-        writeStaticString("\r\n")
+        writeStaticString(end)
     }
 
     /// One chunk of a body (§7.1).

@@ -1,11 +1,12 @@
 internal import HTTPTypes
 internal import HoldfastNode
+internal import HoldfastProtocol
 internal import NIOCore
 
-/// Handles one connection: reads a request, answers it in a task on the connection's event loop, writes the answer, and
-/// continues with the next request.
+/// Handles one connection: reads a request, takes the steps to its answer on the connection's event loop, writes the
+/// answer, and continues with the next request.
 ///
-/// After an event, `parse` moves input into the current `Exchange`, and `advance` starts its task, closes the
+/// After an event, `parse` moves input into the current `Exchange`, and `advance` starts the work on it, closes the
 /// connection or reads on. Pipelined requests stay in the input buffer until the previous answer is written.
 ///
 /// Limits are enforced here, right after reading: under overload, refusing a request must cost much less than answering
@@ -36,8 +37,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Bytes that are not parsed yet.
     private var input = ByteBuffer()
     private var exchange: Exchange?
-    /// Whether a task is answering a request. It continues if the connection ends.
-    private var hasTask = false
+    /// Whether a request is being answered. That continues if the connection ends.
+    private var isWorking = false
     /// Keeps `parse` from being entered again when it finishes an exchange.
     private var isParsing = false
     /// Whether bytes have arrived since the last `channelReadComplete`.
@@ -74,7 +75,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         self.context = nil
         loop.remove(self)
         abandon()
-        if !hasTask { unregister() }
+        if !isWorking { unregister() }
     }
 
     private func unregister() {
@@ -178,19 +179,19 @@ final class ConnectionHandler: ChannelDuplexHandler {
         case .head(let head):
             exchange = Exchange(head, responder)
             if let error = acquireSlot() { refuse(error) }
-        case .body(let part): part.withUnsafeReadableBytes { exchange?.body.append($0) }
+        case .body(let part): exchange?.body.append(part)
         case .end:
             if case .answered = exchange?.stage ?? .answered { return finishExchange() }
             exchange?.hasArrived = true
             exchange?.body.end()
-            startTask()
+            startWork()
         }
     }
 
-    /// Acts on what was parsed: starts a task, closes the connection or reads on.
+    /// Acts on what was parsed: starts work, closes the connection or reads on.
     private func advance() {
         guard !isParsing else { return }
-        startTask()
+        startWork()
         guard let context, state != .closing else { return }
         if exchange == nil, isInputClosed || state == .draining {
             if input.readableBytes == 0, !parser.isWithinHead(input) { return close() }
@@ -216,11 +217,10 @@ final class ConnectionHandler: ChannelDuplexHandler {
         exchange?.acquireSlot(in: responder.requests) == false ? .tooManyRequests(responder.requests.limit) : nil
     }
 
-    /// Answers with an error without starting a task.
+    /// Answers with an error without starting any work.
     private func refuse(_ error: GatewayError) {
         exchange?.stage = .working
-        let answer = responder.refusal(error, of: exchange?.fields ?? [:])
-        if case .bytes(let bytes) = answer.body { write(answer, bytes) }
+        write(responder.refusal(error, of: exchange?.fields ?? RequestFields()))
     }
 
     /// Answers invalid or incomplete input, after which no further request can be read.
@@ -239,49 +239,65 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private func failBody(_ error: GatewayError) {
         exchange?.body.fail(error)
         exchange?.keepsAlive = false
-        startTask()
+        startWork()
     }
 
-    // MARK: Tasks
+    // MARK: Work
 
-    /// Starts a task for the request if it does not have one yet.
-    private func startTask() {
-        guard !hasTask, case .waiting(let request) = exchange?.stage, let context else { return }
-        exchange?.stage = .working
-        hasTask = true
-        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        let arrived = try? exchange?.body.result?.get()
-        loop.executor.run { [responder, loop] in await Self.work(on: request, arrived, responder, loop, bound) }
+    private typealias Bound = NIOLoopBound<ConnectionHandler>
+
+    /// Starts to answer the current request, unless that has begun. A loop, as pipelined requests may all be answered
+    /// at once.
+    private func startWork() {
+        while !isWorking, let exchange, case .waiting(let head) = exchange.stage, let context {
+            exchange.stage = .working
+            isWorking = true
+            let bound = Bound(self, eventLoop: context.eventLoop)
+            let request = responder.open(head, Self.body(of: exchange, bound), on: loop)
+            take(responder.firstStep(of: request), of: request, bound)
+        }
+        if !isWorking, context == nil { unregister() }
     }
 
-    /// - Parameter arrived: the body, if it is complete already.
-    private static func work(
-        on request: HTTPRequest, _ arrived: [UInt8]?, _ responder: Responder, _ loop: GatewayLoop,
-        _ bound: NIOLoopBound<ConnectionHandler>
-    ) async {
-        let answer = await responder.answer(request, on: loop) { () throws(GatewayError) in
-            if let arrived { return arrived }
+    private static func body(of exchange: Exchange, _ bound: Bound) -> OpenRequest.Body {
+        if case .success(let bytes) = exchange.body.result { return .arrived(bytes) }
+        return .awaited { () throws(GatewayError) in
             let body = try await withUnsafeContinuation { bound.value.awaitBody($0) }.get()
             if let error = bound.value.acquireSlot() { throw error }
             return body
         }
-        switch answer.body {
-        case .bytes(let bytes): bound.value.write(answer, bytes)
-        case .stream(let stream):
-            bound.value.beginStream(answer, stream)
+    }
+
+    private func take(_ step: consuming AnswerStep, of request: OpenRequest, _ bound: Bound) {
+        switch consume step {
+        case .answer(let answer):
+            write(responder.close(request, with: answer))
+            isWorking = false
+        case .call(let call, let then):
+            loop.send(call) { response in
+                let connection = bound.value
+                connection.take(request.step { try then(response) }, of: request, bound)
+                // The next request may have arrived meanwhile.
+                connection.startWork()
+            }
+        case .task(let work): loop.executor.run { await Self.run(work, for: request, bound) }
+        }
+    }
+
+    private static func run(
+        _ work: @escaping @Sendable () async throws -> Answer, for request: OpenRequest, _ bound: Bound
+    ) async {
+        let found = await request.answer(after: .task(work))
+        let answer = bound.value.responder.close(request, with: found)
+        bound.value.write(answer)
+        if case .stream(let stream) = answer.body {
             // Each `send` completes when the socket has accepted the bytes. So a client that does not read only delays
             // its own stream, and is eventually disconnected.
             try? await stream.write { try await bound.value.send($0).get() }
             bound.value.endStream()
         }
-        bound.value.taskEnded()
-    }
-
-    private func taskEnded() {
-        hasTask = false
-        guard context != nil else { return unregister() }
-        // The next request may have arrived meanwhile.
-        startTask()
+        bound.value.isWorking = false
+        bound.value.startWork()
     }
 
     /// Frees the request's slot until the body has arrived, so that slow clients do not block others.
@@ -300,6 +316,14 @@ final class ConnectionHandler: ChannelDuplexHandler {
     }
 
     // MARK: Writing
+
+    /// Writes the whole answer, or the head of a stream. Only tasks answer with streams.
+    private func write(_ answer: Answer) {
+        switch answer.body {
+        case .bytes(let bytes): write(answer, bytes)
+        case .stream(let stream): beginStream(answer, stream)
+        }
+    }
 
     private func write(_ answer: Answer, _ bytes: [UInt8]) {
         // The connection may have ended.
@@ -323,7 +347,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             state != .open || answer.closesConnection || !exchange.keepsAlive || framing == .untilClose
             || isInputClosed && input.readableBytes == 0 || leavesTooMuch
         let head = AnswerHead(
-            status: answer.status, fields: answer.fields, framing: framing, date: responder.date.text,
+            status: answer.status, fields: answer.headFields, framing: framing, date: responder.date.text,
             connection: isLast ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)
         head.write(to: &buffer)
         exchange.releaseSlot(in: responder.requests)

@@ -3,8 +3,8 @@ internal import HTTPTypes
 /// A request that has arrived at least in part, and how far its answer is.
 final class Exchange {
     enum Stage {
-        /// No task has started to answer it.
-        case waiting(HTTPRequest)
+        /// Nothing has been done to answer it.
+        case waiting(RequestHead)
         case working
         case streaming(EventStream)
         /// The rest of the body, if any, is read and dropped.
@@ -12,7 +12,7 @@ final class Exchange {
     }
 
     var stage: Stage
-    let fields: HTTPFields
+    let fields: RequestFields
     let body: RequestBody
     private(set) var isHead = false
     private(set) var isHTTP10 = false
@@ -26,7 +26,7 @@ final class Exchange {
     private var hasSlot = false
 
     init(_ head: RequestHead, _ responder: Responder) {
-        stage = .waiting(head.request)
+        stage = .waiting(head)
         fields = head.fields
         body = RequestBody(head.length, responder)
         isHead = head.method == .head
@@ -37,7 +37,7 @@ final class Exchange {
     }
 
     /// For a head that is invalid after these fields. The error response is the connection's last answer.
-    init(invalidAfter fields: HTTPFields, _ responder: Responder) {
+    init(invalidAfter fields: RequestFields, _ responder: Responder) {
         stage = .working
         self.fields = fields
         body = RequestBody(.known(0), responder)
@@ -76,7 +76,7 @@ final class RequestBody {
 
     deinit { memory.release(bytes.count) }
 
-    func append(_ part: some Collection<UInt8>) {
+    func append(_ part: [UInt8]) {
         guard result == nil else { return }
         guard bytes.count + part.count <= bytesMax else { return fail(.bodyTooLarge(bytesMax)) }
         guard memory.acquire(part.count) else {
@@ -84,7 +84,8 @@ final class RequestBody {
                 "too many bodies are on their way to this node; nothing happened. Send it again a little later."
             return fail(.overloaded(message).closingConnection())
         }
-        bytes += part
+        // Most bodies are one part, which needs no copy.
+        if bytes.isEmpty { bytes = part } else { bytes += part }
     }
 
     func end() { finish(.success(bytes)) }

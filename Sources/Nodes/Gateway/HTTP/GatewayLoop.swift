@@ -1,6 +1,7 @@
 internal import HoldfastNode
 internal import HoldfastProtocol
 internal import NIOCore
+internal import NIOPosix
 internal import Synchronization
 
 /// One of the gateway's event loops: answers the requests of its own connections, so that they never change threads.
@@ -16,6 +17,7 @@ final class GatewayLoop: Sendable {
     private static let batchSize = 32
     private let connections: NIOLoopBoundBox<[ObjectIdentifier: ConnectionHandler]>
     private let batch = Mutex<[(request: Request, completion: @Sendable (Response) -> Void)]>([])
+    private let responses: ResponseQueue
 
     init(_ loop: any EventLoop, _ responder: Responder) {
         self.loop = loop
@@ -24,6 +26,7 @@ final class GatewayLoop: Sendable {
         timeout = responder.configuration.requestTimeout
         isTraced = responder.configuration.tracer != nil
         connections = .makeBoxSendingValue([:], eventLoop: loop)
+        responses = ResponseQueue(to: loop)
     }
 
     // MARK: Connections
@@ -43,18 +46,34 @@ final class GatewayLoop: Sendable {
 
     // MARK: Requests
 
+    /// Sends a request to the node, and calls `then` on this loop. Not traced.
+    func send(_ request: consuming Request, then: @escaping @Sendable (Response) -> Void) {
+        enqueue(request) { [responses] in responses.add($0, for: then) }
+    }
+
+    /// Takes this step and the following ones in the current task.
+    func answer(after step: AnswerStep) async throws -> Answer {
+        switch step {
+        case .answer(let answer): answer
+        case .call(let request, let then): try await answer(after: then(await perform(request)))
+        case .task(let work): try await work()
+        }
+    }
+
     func perform(_ request: Request) async -> Response {
         // A span belongs to the task that sends the request.
         guard !isTraced else { return await backend.perform(request, timeout: timeout) }
         // The unsafe variant, as `completion` is called exactly once.
-        return await withUnsafeContinuation { continuation in
-            let isFirst = batch.withLock { batch in
-                batch.append((request, { continuation.resume(returning: $0) }))
-                return batch.count == 1
-            }
-            // Runs after all input of this turn is read.
-            if isFirst { loop.execute { self.sendBatch() } }
+        return await withUnsafeContinuation { continuation in enqueue(request) { continuation.resume(returning: $0) } }
+    }
+
+    private func enqueue(_ request: Request, completion: @escaping @Sendable (Response) -> Void) {
+        let isFirst = batch.withLock { batch in
+            batch.append((request, completion))
+            return batch.count == 1
         }
+        // Runs after all input of this turn is read.
+        if isFirst { loop.execute { self.sendBatch() } }
     }
 
     /// Runs tasks that can continue, between two connections' input: under load a turn reads thousands of requests, and
@@ -71,7 +90,35 @@ final class GatewayLoop: Sendable {
     }
 }
 
-/// The open connections and the tasks that answer their requests. The gateway's threads end after the last of both.
+/// Brings the responses of one turn of the node's loop to a gateway's loop together.
+private final class ResponseQueue: Sendable {
+    private struct Waiting {
+        var response: Response
+        var receiver: @Sendable (Response) -> Void
+    }
+
+    private let loop: any EventLoop
+    private let waiting = Mutex<[Waiting]>([])
+
+    init(to loop: any EventLoop) { self.loop = loop }
+
+    func add(_ response: Response, for receiver: @escaping @Sendable (Response) -> Void) {
+        let isFirst = waiting.withLock { waiting in
+            waiting.append(Waiting(response: response, receiver: receiver))
+            return waiting.count == 1
+        }
+        guard isFirst else { return }
+        // Only after the sender's turn: a thread that is woken now may take its processor, and find one response.
+        let sender = MultiThreadedEventLoopGroup.currentEventLoop ?? loop
+        sender.execute { self.loop.execute { self.deliver() } }
+    }
+
+    private func deliver() {
+        for item in waiting.withLock({ exchange(&$0, with: []) }) { item.receiver(item.response) }
+    }
+}
+
+/// The open connections and the work on their requests. The gateway's threads end after the last of both.
 final class OpenConnections: Sendable {
     private struct State {
         var channels: [ObjectIdentifier: any Channel] = [:]
@@ -96,7 +143,7 @@ final class OpenConnections: Sendable {
         return isQuiescing != nil
     }
 
-    /// Called when a connection is closed and its last task has ended.
+    /// Called when a connection is closed and its last request is carried out.
     func remove(_ channel: ObjectIdentifier) {
         let waiter: CheckedContinuation<Void, Never>? = state.withLock { state in
             state.channels[channel] = nil
@@ -129,7 +176,7 @@ final class OpenConnections: Sendable {
         for channel in state.withLock({ Array($0.channels.values) }) { channel.close(promise: nil) }
     }
 
-    /// Waits until the last task has ended. Call it once; no connections can be added afterwards.
+    /// Waits until the last work has ended. Call it once; no connections can be added afterwards.
     func waitForWork() async {
         await withCheckedContinuation { continuation in
             let isOver = state.withLock { state in

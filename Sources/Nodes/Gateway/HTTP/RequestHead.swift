@@ -2,8 +2,8 @@ internal import HTTPTypes
 
 /// Parses a request's first line and fields, and derives the body's length and whether the connection stays open (RFC
 /// 9112 §3, §6, §9).
-final class RequestHead {
-    enum BodyLength: Equatable {
+struct RequestHead: Hashable, Sendable {
+    enum BodyLength: Hashable {
         case known(Int)
         case chunked
     }
@@ -14,32 +14,29 @@ final class RequestHead {
     /// Whether the client uses HTTP/1.0, which has no chunked encoding or 100-continue and closes the connection after
     /// the answer by default.
     private(set) var isHTTP10: Bool
-    private(set) var fields = HTTPFields()
-    /// Nil if the request names no host.
-    private(set) var host: String?
+    private(set) var fields = RequestFields()
+    /// The value of the Host field, which is not among `fields`.
+    private var host: String?
     private(set) var length = BodyLength.known(0)
     private(set) var keepsAlive = true
     private(set) var expectsContinue = false
     /// The host in the target, which takes precedence over the field (§3.2.2).
     private var targetHost: String?
 
-    /// Fields that are invalid or ambiguous if they occur more than once.
-    private static let singletons: Set<HTTPField.Name> = [
-        .authorization, .contentLength, .contentType, .idempotencyKey, .lastEventID, .origin, .fetchSite,
-    ]
+    /// Nil if the request names no host.
+    var authority: String? { targetHost ?? host }
 
-    /// Names as most clients write them, which saves converting them to small letters.
-    private static let commonNames: [HTTPField.Name] = [
-        .hostField, .contentType, .contentLength, .idempotencyKey, .authorization, .accept, .acceptEncoding, .userAgent,
-        .connection,
-    ]
-
-    var request: HTTPRequest {
-        HTTPRequest(method: method, scheme: "http", authority: targetHost ?? host, path: target, headerFields: fields)
+    /// A request that another server has read.
+    init(_ request: HTTPRequest) {
+        method = request.method
+        target = request.path ?? "/"
+        isHTTP10 = false
+        fields = RequestFields(request.headerFields)
+        host = request.authority
     }
 
     /// `method SP request-target SP HTTP-version` (§3)
-    init(line: [UInt8], targetBytesMax: Int) throws(GatewayError) {
+    init(line: Bytes, targetBytesMax: Int) throws(GatewayError) {
         guard line.count(where: { $0 == 0x20 }) == 2, let first = line.firstIndex(of: 0x20),
             let last = line.lastIndex(of: 0x20),
             let method = HTTPRequest.Method(String(decoding: line[..<first], as: UTF8.self))
@@ -47,10 +44,10 @@ final class RequestHead {
             throw .malformed(
                 "the first line of an HTTP request is METHOD, TARGET and VERSION with one blank between them")
         }
-        let (path, version) = (line[(first + 1)..<last], Array(line[(last + 1)...]))
-        guard version.count == 8, version.starts(with: "HTTP/".utf8), let major = version[5].hexDigit, major < 10,
-            version[6] == UInt8(ascii: "."),
-            let minor = version[7].hexDigit, minor < 10
+        let (path, version) = (line[(first + 1)..<last], line[(last + 1)...])
+        let dot = version.startIndex + 6
+        guard version.count == 8, version.starts(with: "HTTP/".utf8), let major = version[dot - 1].hexDigit, major < 10,
+            version[dot] == UInt8(ascii: "."), let minor = version[dot + 1].hexDigit, minor < 10
         else { throw .malformed("the first line of an HTTP request ends with its version, as in HTTP/1.1") }
         guard major == 1 else {
             throw GatewayError(
@@ -68,12 +65,11 @@ final class RequestHead {
         self.target = target
         isHTTP10 = minor == 0
         keepsAlive = !isHTTP10
-        fields.reserveCapacity(8)
         try readTarget(path)
     }
 
     /// The four forms of a target (§3.2).
-    private func readTarget(_ bytes: ArraySlice<UInt8>) throws(GatewayError) {
+    private mutating func readTarget(_ bytes: Bytes) throws(GatewayError) {
         if method == .connect { return }
         if bytes.contains(UInt8(ascii: "#")) {
             throw .malformed(
@@ -94,46 +90,41 @@ final class RequestHead {
     // MARK: Fields
 
     /// `field-name ":" OWS field-value OWS` (§5)
-    static func field(_ line: [UInt8]) throws(GatewayError) -> HTTPField {
+    static func field(_ line: Bytes) throws(GatewayError) -> (name: Bytes, value: Bytes) {
         guard line.first != 0x20, line.first != 0x09 else {
             throw .malformed("a header field goes on in a second line, which HTTP has given up")
         }
-        guard let colon = line.firstIndex(of: UInt8(ascii: ":")), let name = name(line[..<colon])
-        else { throw .malformed("a header field is a NAME, a colon right behind it, and a value") }
-        let value = line[(colon + 1)...]
+        let name = line.prefix(while: \.isTokenByte)
+        guard !name.isEmpty, line[name.endIndex...].first == UInt8(ascii: ":") else {
+            throw .malformed("a header field is a NAME, a colon right behind it, and a value")
+        }
+        let value = line[(name.endIndex + 1)...]
         guard value.allSatisfy(\.isFieldByte) else {
-            throw .malformed("the header field \(name) has a control character")
+            throw .malformed("the header field \(String(decoding: name, as: UTF8.self)) has a control character")
         }
-        // From text if possible, as `HTTPField` is slow to decode bytes.
-        return String(utf8: value.trimmed).map { HTTPField(name: name, value: $0) }
-            ?? HTTPField(name: name, value: value.trimmed)
+        return (name, value.trimmed)
     }
 
-    private static func name(_ bytes: ArraySlice<UInt8>) -> HTTPField.Name? {
-        // First, as `==` treats some other characters as ASCII letters.
-        guard bytes.allSatisfy(\.isTokenByte) else { return nil }
-        let text = String(decoding: bytes, as: UTF8.self)
-        return commonNames.first { $0.rawName == text } ?? HTTPField.Name(text)
-    }
-
-    func add(_ line: [UInt8]) throws(GatewayError) {
-        let field = try Self.field(line)
-        guard field.name.canonicalName != "host" else {
+    mutating func add(_ line: Bytes) throws(GatewayError) {
+        let (name, value) = try Self.field(line)
+        let known = RequestFields.Name(name)
+        guard known != .host else {
             guard host == nil else { throw .malformed("the request has more than one Host") }
-            return host = field.value
+            return host = String(decoding: value, as: UTF8.self)
         }
-        if fields.contains(field.name), Self.singletons.contains(field.name) {
+        if let known, known.isSingleton, fields.contains(known) {
             throw .malformed(
-                "the request has \(field.name) more than once: which one counts cannot be told, and nothing happened")
+                "the request has \(String(decoding: name, as: UTF8.self)) more than once: which one counts cannot be "
+                    + "told, and nothing happened")
         }
-        fields.append(field)
+        fields.append(name, known: known, value: value)
     }
 
     /// Called after the last field.
-    func finish() throws(GatewayError) {
+    mutating func finish() throws(GatewayError) {
         try checkHost()
         length = try bodyLength()
-        if let connection = fields.value(of: .connection)?.lowercased() {
+        if let connection = fields[.connection]?.lowercased() {
             let options = connection.split(separator: ",").map(\.trimmed)
             keepsAlive = !options.contains("close") && (!isHTTP10 || options.contains("keep-alive"))
         }
@@ -152,7 +143,7 @@ final class RequestHead {
             guard isHTTP10 else { throw .malformed("the request has no Host, which HTTP/1.1 requires") }
             return
         }
-        guard host.utf8.allSatisfy(\.isHostByte) else {
+        guard host.withBytes({ $0.allSatisfy(\.isHostByte) }) else {
             throw .malformed("the Host of the request is no host")
         }
     }
@@ -175,7 +166,7 @@ final class RequestHead {
             }
             return .chunked
         }
-        guard let text = fields.value(of: .contentLength) else { return .known(0) }
+        guard let text = fields[.contentLength] else { return .known(0) }
         guard !text.isEmpty, text.utf8.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }) else {
             throw .malformed("the Content-Length of the request is no number")
         }
@@ -193,14 +184,16 @@ extension UInt8 {
     }
 }
 
-extension BidirectionalCollection<UInt8> {
-    fileprivate var trimmed: SubSequence {
-        let rest = drop { $0 == 0x20 || $0 == 0x09 }
-        guard let last = rest.lastIndex(where: { $0 != 0x20 && $0 != 0x09 }) else { return self[endIndex...] }
-        return rest[...last]
+extension RequestFields.Name {
+    /// Whether the field is invalid or ambiguous if it occurs more than once.
+    fileprivate var isSingleton: Bool {
+        switch self {
+        case .authorization, .contentLength, .contentType, .idempotencyKey, .lastEventID, .origin, .fetchSite: true
+        default: false
+        }
     }
 }
 
 extension Substring {
-    fileprivate var trimmed: String { String(decoding: utf8.trimmed, as: UTF8.self) }
+    fileprivate var trimmed: String { String(self).withBytes { String(decoding: $0.trimmed, as: UTF8.self) } }
 }

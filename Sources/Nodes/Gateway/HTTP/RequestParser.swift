@@ -8,13 +8,13 @@ internal import NIOCore
 struct RequestParser {
     enum Part {
         case head(RequestHead)
-        case body(ByteBuffer)
+        case body([UInt8])
         case end
     }
 
     private enum State {
         case requestLine
-        case fields(RequestHead)
+        case fields
         /// The number of bytes of the body that are still missing.
         case sized(Int)
         case chunkSize
@@ -27,6 +27,8 @@ struct RequestParser {
     private let fieldsMax: Int
     private let bodyBytesMax: Int
     private var state = State.requestLine
+    /// The head whose fields are arriving.
+    private var head: RequestHead?
     /// How many bytes at the buffer's start contain no line end.
     private var scanned = 0
     /// How many bytes and fields the rest of the head or the trailers may have.
@@ -49,14 +51,25 @@ struct RequestParser {
     }
 
     /// The fields of the incomplete head that have arrived, up to the first invalid one.
-    var fields: HTTPFields { if case .fields(let head) = state { head.fields } else { [:] } }
+    var fields: RequestFields { head?.fields ?? RequestFields() }
 
     /// Takes the next part from `input`; nil if it is incomplete.
     ///
     /// - Throws: the error to answer with. Nothing can be parsed after it.
     mutating func next(_ input: inout ByteBuffer) throws(GatewayError) -> Part? {
+        var (part, failure): (Part?, GatewayError?)
+        input.readWithUnsafeReadableBytes { bytes in
+            var rest = bytes.assumingMemoryBound(to: UInt8.self)[...]
+            do throws(GatewayError) { part = try next(&rest) } catch { failure = error }
+            return bytes.count - rest.count
+        }
+        if let failure { throw failure }
+        return part
+    }
+
+    private mutating func next(_ input: inout Bytes) throws(GatewayError) -> Part? {
         switch state {
-        case .requestLine, .fields: return try head(&input).map(Part.head)
+        case .requestLine, .fields: return try readHead(&input).map(Part.head)
         case .sized(0):
             state = .requestLine
             return .end
@@ -70,8 +83,10 @@ struct RequestParser {
             state = size == 0 ? .trailers : .chunk(size)
             return try next(&input)
         case .chunk(0):
-            guard let end = input.readBytes(length: 2) else { return nil }
-            guard end == [0x0D, 0x0A] else { throw .malformed("a chunk of the body is longer than it says") }
+            guard input.count >= 2 else { return nil }
+            guard input.take(2).elementsEqual([0x0D, 0x0A]) else {
+                throw .malformed("a chunk of the body is longer than it says")
+            }
             state = .chunkSize
             return try next(&input)
         case .chunk(let left): return body(&input, left, then: State.chunk)
@@ -79,7 +94,7 @@ struct RequestParser {
         }
     }
 
-    private mutating func head(_ input: inout ByteBuffer) throws(GatewayError) -> RequestHead? {
+    private mutating func readHead(_ input: inout Bytes) throws(GatewayError) -> RequestHead? {
         while case .requestLine = state {
             try checkBeginning(input)
             guard let line = try line(&input, within: bytesMax + Self.requestLineRest, .targetTooLong) else {
@@ -88,31 +103,31 @@ struct RequestParser {
             // Empty lines before a request are ignored (§2.2).
             guard !line.isEmpty else { continue }
             (bytesLeft, fieldsLeft) = (bytesMax, fieldsMax)
-            state = .fields(try RequestHead(line: line, targetBytesMax: bytesMax))
+            head = try RequestHead(line: line, targetBytesMax: bytesMax)
+            state = .fields
         }
-        while let line = try fieldLine(&input), case .fields(let head) = state {
+        while let line = try fieldLine(&input) {
             if line.isEmpty {
-                try head.finish()
+                try head?.finish()
                 bytesLeft = bytesMax
-                state = if case .known(let length) = head.length { .sized(length) } else { .chunkSize }
-                return head
+                state = if case .known(let length) = head?.length { .sized(length) } else { .chunkSize }
+                return head.take()
             }
-            try head.add(line)
+            try head?.add(line)
         }
         return nil
     }
 
     /// Takes up to `left` bytes, and goes to the state for the rest.
-    private mutating func body(_ input: inout ByteBuffer, _ left: Int, then rest: (Int) -> State) -> Part? {
-        guard input.readableBytes > 0, let part = input.readSlice(length: min(left, input.readableBytes)) else {
-            return nil
-        }
-        state = rest(left - part.readableBytes)
-        return .body(part)
+    private mutating func body(_ input: inout Bytes, _ left: Int, then rest: (Int) -> State) -> Part? {
+        guard !input.isEmpty else { return nil }
+        let part = input.take(min(left, input.count))
+        state = rest(left - part.count)
+        return .body(Array(UnsafeBufferPointer(rebasing: part)))
     }
 
     /// Trailers are checked but ignored (RFC 9110 §6.5.1).
-    private mutating func trailers(_ input: inout ByteBuffer) throws(GatewayError) -> Part? {
+    private mutating func trailers(_ input: inout Bytes) throws(GatewayError) -> Part? {
         while let line = try fieldLine(&input) {
             if line.isEmpty {
                 state = .requestLine
@@ -138,17 +153,13 @@ struct RequestParser {
     private static let sizeDigitsMax = 15
 
     /// Detects other protocols early, as they may never send a line end.
-    private func checkBeginning(_ input: ByteBuffer) throws(GatewayError) {
-        guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self), !first.isTokenByte, first != 0x0D,
-            first != 0x0A
-        else {
-            return
-        }
+    private func checkBeginning(_ input: Bytes) throws(GatewayError) {
+        guard let first = input.first, !first.isTokenByte, first != 0x0D, first != 0x0A else { return }
         throw .malformed("this is no HTTP request: it begins with the byte \(first)")
     }
 
     /// Reads a line of the head, the trailers or a chunk's header, within their common limit.
-    private mutating func fieldLine(_ input: inout ByteBuffer) throws(GatewayError) -> [UInt8]? {
+    private mutating func fieldLine(_ input: inout Bytes) throws(GatewayError) -> Bytes? {
         guard let line = try line(&input, within: bytesLeft, .fieldsTooLarge) else { return nil }
         bytesLeft -= line.count
         guard !line.isEmpty else { return line }
@@ -160,28 +171,27 @@ struct RequestParser {
 
     /// The next line without its line end; nil if that has not arrived.
     private mutating func line(
-        _ input: inout ByteBuffer, within limit: Int, _ tooLong: @autoclosure () -> GatewayError
-    ) throws(GatewayError) -> [UInt8]? {
-        let found = input.withUnsafeReadableBytes { [scanned] in $0[scanned...].firstIndex(of: 0x0A) }
-        guard let end = found else {
-            scanned = input.readableBytes
+        _ input: inout Bytes, within limit: Int, _ tooLong: @autoclosure () -> GatewayError
+    ) throws(GatewayError) -> Bytes? {
+        guard let end = input.dropFirst(scanned).firstIndex(of: 0x0A) else {
+            scanned = input.count
             // The carriage return may have arrived without the line feed.
             guard scanned <= limit + 1 else { throw tooLong() }
             return nil
         }
         scanned = 0
-        guard end > 0, input.getInteger(at: input.readerIndex + end - 1) == UInt8(0x0D) else {
+        guard input[..<end].last == 0x0D else {
             throw .malformed(
                 "a line of the request ends with a line feed alone; HTTP's end with carriage return and line feed")
         }
-        guard end - 1 <= limit else { throw tooLong() }
-        defer { input.moveReaderIndex(forwardBy: end + 1) }
-        // A copy, as an array is much faster to read than a view of the buffer.
-        return input.getBytes(at: input.readerIndex, length: end - 1)
+        let line = input[..<(end - 1)]
+        guard line.count <= limit else { throw tooLong() }
+        input = input[(end + 1)...]
+        return line
     }
 
     /// `1*HEXDIG [ chunk-ext ]` (§7.1).
-    private static func chunkSize(_ line: [UInt8]) throws(GatewayError) -> Int {
+    private static func chunkSize(_ line: Bytes) throws(GatewayError) -> Int {
         let digits = line.prefix { $0.hexDigit != nil }
         let rest = line[digits.endIndex...].drop { $0 == 0x20 || $0 == 0x09 }
         guard !digits.isEmpty, rest.isEmpty || rest.first == UInt8(ascii: ";"), rest.allSatisfy(\.isFieldByte) else {

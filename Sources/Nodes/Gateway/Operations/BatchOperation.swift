@@ -43,43 +43,57 @@ struct Batch {
     fileprivate init(_ http: APIRequest) { self.http = http }
 
     fileprivate func answer() async throws -> Answer {
-        for name in [HTTPField.Name.idempotencyKey, .ifMatch, .ifNoneMatch] where http.fields[name] != nil {
+        for name in [RequestFields.Name.idempotencyKey, .ifMatch, .ifNoneMatch] where http.fields.contains(name) {
             throw GatewayError.malformed(
-                "a batch takes no \(name), and nothing happened: give each command its own “key” or “ifRevision”")
+                "a batch takes no \(name.text), and nothing happened: give each command its own “key” or “ifRevision”")
         }
-        let texts = try Self.split(try await http.body())
-        var answers = [Answer?](repeating: nil, count: texts.count)
+        let items = try Self.items(in: try await http.body())
+        var refusals: [Int: Answer] = [:]
         var admitted: [Admitted] = []
+        admitted.reserveCapacity(items.count)
         var overloaded: Set<BatchItem.Subject> = []
-        for (position, text) in texts.enumerated() {
+        for (position, item) in items.enumerated() {
             var key: String?
             do {
-                let item = try BatchItem(text)
+                let item = try item.get()
                 key = item.key
                 let request = try request(for: item)
                 let slot = try acquireSlot(for: item.subject, unless: &overloaded)
-                admitted.append(Admitted(position: position, item: item, request: request, slot: slot))
+                admitted.append(Admitted(item: item, request: request, slot: slot))
             } catch {
-                answers[position] = GatewayError(error).answer(requestID: key ?? http.id)
+                refusals[position] = GatewayError(error).answer(requestID: key ?? http.id)
             }
         }
         Self.keepOrder(of: &admitted)
-        for (sent, response) in zip(admitted, await perform(admitted)) {
-            answers[sent.position] = answer(to: sent.item, response)
-        }
-        return Answer(encoded: Self.json(of: answers.compactMap { $0 }))
+        return Answer(encoded: json(of: await perform(admitted), to: admitted, among: refusals))
     }
 
     // MARK: Requests
 
     private struct Admitted {
-        var position: Int
         var item: BatchItem
         var request: Request
         var slot: ShardQuota.Slot?
     }
 
-    private static func split(_ body: [UInt8]) throws(GatewayError) -> [JSONText] {
+    /// Each request of a batch, or why it cannot be read.
+    static func items(in body: [UInt8]) throws(GatewayError) -> [Result<BatchItem, GatewayError>] {
+        var items: [Result<BatchItem, GatewayError>] = []
+        do {
+            try JSON.read(body, isWhole: true) { json in
+                try json.member("requests").forEachElement { request in
+                    guard items.count < requestsMax else { throw JSONError(.tooLarge, "has too many requests") }
+                    items.append(.success(try BatchItem(json: request)))
+                }
+            }
+            return items
+        } catch {
+            // Again one by one, which is slower: only the faulty ones fail, with messages about their own text.
+            return try split(body).map { text in Result { () throws(GatewayError) in try BatchItem(text) } }
+        }
+    }
+
+    static func split(_ body: [UInt8]) throws(GatewayError) -> [JSONText] {
         var (texts, count) = ([JSONText](), 0)
         do throws(JSONError) {
             try JSON.read(body, isWhole: true) { json in
@@ -176,26 +190,58 @@ struct Batch {
             return Answer(
                 toCommand: response, kind: item.subject.kind, hasKey: item.key != nil, id: item.key ?? http.id)
         }
-        do { return Answer(json: try QueryDocument(response)) } catch {
+        do { return try QueryResult(response).answer } catch {
             return GatewayError(error).answer(requestID: http.id)
         }
     }
 
-    private static func json(of answers: [Answer]) -> [UInt8] {
-        JSON.object { json in
-            json.array("results", answers) { json, answer in
-                json.object { json in
-                    json.member("status", answer.status.code)
-                    if case .bytes(let body) = answer.body { json.member("body", JSONText(checked: body)) }
-                    if answer.fields.contains(.idempotentReplayed) { json.member("replayed", true) }
-                }
+    /// - Parameter refusals: the answers to the requests that were not admitted, by their positions in the batch.
+    private func json(of responses: [Response], to admitted: [Admitted], among refusals: [Int: Answer]) -> [UInt8] {
+        var json: [UInt8] = []
+        // Room for short replies.
+        json.reserveCapacity(128 * (admitted.count + 1))
+        json.append(text: #"{"results":["#)
+        var next = 0
+        for position in 0..<admitted.count + refusals.count {
+            if position > 0 { json.append(text: ",") }
+            if let refusal = refusals[position] {
+                Self.appendResult(refusal, isReplayed: false, to: &json)
+            } else {
+                appendResult(responses[next], of: admitted[next].item, to: &json)
+                next += 1
             }
         }
+        json.append(text: "]}")
+        return json
+    }
+
+    private func appendResult(_ response: Response, of item: BatchItem, to json: inout [UInt8]) {
+        let isReplayed = item.isCommand && response.isReplayed
+        // Most results are receipts, which need no answer of their own.
+        guard item.isCommand, case .replied(let receipt) = CommandResponse(response, kind: item.subject.kind) else {
+            return Self.appendResult(answer(to: item, response), isReplayed: isReplayed, to: &json)
+        }
+        Self.appendResult(.ok, isReplayed: isReplayed, to: &json) { $0.append(receipt) }
+    }
+
+    private static func appendResult(_ answer: Answer, isReplayed: Bool, to json: inout [UInt8]) {
+        appendResult(answer.status, isReplayed: isReplayed, to: &json) {
+            if case .bytes(let body) = answer.body { $0 += body }
+        }
+    }
+
+    private static func appendResult(
+        _ status: HTTPResponse.Status, isReplayed: Bool, to json: inout [UInt8], body: (inout [UInt8]) -> Void
+    ) {
+        json.append(text: #"{"status":"#, UInt64(status.code))
+        json.append(text: #","body":"#)
+        body(&json)
+        json.append(text: isReplayed ? #","replayed":true}"# : "}")
     }
 }
 
 /// A command or query, as a batch lists it.
-private struct BatchItem {
+struct BatchItem {
     struct Subject: Hashable {
         var kind: String
         var id: [UInt8]
@@ -215,7 +261,7 @@ private struct BatchItem {
         }
     }
 
-    private init(json: JSONReader) throws {
+    fileprivate init(json: JSONReader) throws {
         subject = Subject(kind: try json.member("kind").string(), id: Array(try json.member("id").string().utf8))
         let (command, query) = (try json.optionalMember("command"), try json.optionalMember("query"))
         name = try (command ?? query)?.string() ?? ""

@@ -11,16 +11,16 @@ extension HTTPOperation {
         HTTPOperation(
             .post, "/v1/entities/{kind}/{id}/{command}", id: "{kind}-{command}", "Send “{command}” to one {kind}",
             role: .write, scope: .command, label: "command", parameters: [.flowLimit, .idempotencyKey, .ifMatch],
-            body: .required("{payload}"), responses: commandResponses, isLimitedByShard: true, handler: command),
+            body: .required("{payload}"), responses: commandResponses, isLimitedByShard: true, firstStep: command),
         HTTPOperation(
             .get, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}-get",
             "Ask one {kind} for “{query}”, with members as parameters",
             role: .read, scope: .entities, label: "command", parameters: [.consistency, .members],
-            responses: queryResponses, isLimitedByShard: true, handler: queryFromURL),
+            responses: queryResponses, isLimitedByShard: true, firstStep: queryFromURL),
         HTTPOperation(
             .post, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}", "Ask one {kind} for “{query}”, with JSON",
             role: .read, scope: .entities, label: "command", parameters: [.consistency],
-            body: .optional("{payload}"), responses: queryResponses, isLimitedByShard: true, handler: queryFromBody),
+            body: .optional("{payload}"), responses: queryResponses, isLimitedByShard: true, firstStep: queryFromBody),
     ]
 }
 
@@ -55,23 +55,56 @@ private let commandResponses = Responses.common.errors(413, 415)
     .adding(500, "The entity's code made something that cannot be stored")
     .adding(504, "It may have happened: retry under the same key to find out")
 
-private func command(_ request: APIRequest) async throws -> Answer {
+private func command(_ request: APIRequest) throws -> AnswerStep {
     let target = request.target
     try EntityID.validate(target.id)
     let key = try idempotencyKey(request.fields)
     let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
     let wait = target.query.isEmpty ? nil : try request.number(.flowLimit)
+    return try request.withBody { payload in
+        guard let condition else { return send(request, payload, key: key, revision: nil, wait: wait) }
+        if let revision = condition.onlyRevision {
+            return send(request, payload, key: key, revision: revision, wait: wait)
+        }
+        return .task {
+            let revision = try await condition.revision(for: request)
+            return try await request.loop.answer(
+                after: send(request, payload, key: key, revision: revision, wait: wait))
+        }
+    }
+}
+
+private func send(_ request: APIRequest, _ payload: [UInt8], key: RequestID?, revision: UInt64?, wait: UInt64?)
+    -> AnswerStep
+{
     var command = EntityCommand(
-        kind: target.kind, entity: target.id, name: target.name, payload: try await request.body(), request: key,
-        caller: request.caller?.name)
-    if let condition { command.expectedRevision = try await condition.revision(for: request) }
+        kind: request.target.kind, entity: request.target.id, name: request.target.name, payload: payload, request: key,
+        expectedRevision: revision, caller: request.caller?.name)
     command.traceparent = request.fields[.traceparent].flatMap(Traceparent.init)
-    let response = await request.loop.perform(.command(command))
+    return .call(.command(command)) { [hasKey = key != nil] response in
+        if wait != nil || response.isUnknownCommand {
+            return .task { try await followUp(response, of: request, hasKey: hasKey, wait: wait) }
+        }
+        return .answer(Answer(toCommand: response, kind: request.target.kind, hasKey: hasKey, id: request.id))
+    }
+}
+
+extension Response {
+    fileprivate var isUnknownCommand: Bool {
+        guard case .failed(let failed) = self else { return false }
+        return failed.outcome != .unknown && failed.failure.code == .unknownCommand
+    }
+}
+
+/// Answers a command that may be a query, or whose caller waits for its messages and effects.
+private func followUp(_ response: Response, of request: APIRequest, hasKey: Bool, wait: UInt64?) async throws -> Answer
+{
+    let target = request.target
     // Without the kind's code, this node cannot tell a query from a command.
-    if case .failed(let failed) = response, failed.outcome != .unknown, failed.failure.code == .unknownCommand,
-        await !request.responder.kinds.names(of: target.kind).isRunning
-    {
-        do { return try await queryFromBody(request) } catch let error as Failure where error.code == .unknownQuery {}
+    if response.isUnknownCommand, await !request.responder.kinds.names(of: target.kind).isRunning {
+        do {
+            return try await request.loop.answer(after: queryFromBody(request))
+        } catch let error as Failure where error.code == .unknownQuery {}
     }
     var unfinished: String?
     if let wait, case .replied(let receipt) = CommandResponse(response, kind: target.kind) {
@@ -82,7 +115,7 @@ private func command(_ request: APIRequest) async throws -> Answer {
             unfinished = error.message
         }
     }
-    return Answer(toCommand: response, kind: target.kind, hasKey: key != nil, id: request.id, unfinished: unfinished)
+    return Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: request.id, unfinished: unfinished)
 }
 
 extension Answer {
@@ -92,7 +125,9 @@ extension Answer {
     init(toCommand response: Response, kind: String, hasKey: Bool, id: String, unfinished: String? = nil) {
         switch CommandResponse(response, kind: kind) {
         case .replied(let receipt):
-            var body = json(of: receipt)
+            var body: [UInt8] = []
+            body.reserveCapacity(128 + receipt.reply.count)
+            body.append(receipt)
             if let unfinished {
                 body.insert(
                     contentsOf: #","unfinished":"#.utf8 + JSONValue.string(unfinished).serialized(), at: body.count - 1)
@@ -110,32 +145,28 @@ extension Answer {
     }
 }
 
-func idempotencyKey(_ fields: HTTPFields) throws(Failure) -> RequestID? {
-    guard let text = fields.value(of: .idempotencyKey) else { return nil }
+func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
+    guard let text = fields[.idempotencyKey] else { return nil }
     guard text.isVisibleASCII else {
         throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters")
     }
     return try RequestID(key: text)
 }
 
-/// Written by hand for speed, as every command is answered with it.
-private func json(of receipt: Receipt<[UInt8]>) -> [UInt8] {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(128 + receipt.reply.count)
-    func append(_ label: StaticString, _ value: String = "") {
-        var value = value
-        label.withUTF8Buffer { bytes += $0 }
-        value.withUTF8 { bytes += $0 }
+extension [UInt8] {
+    /// Appends the body of a command's answer.
+    mutating func append(_ receipt: Receipt<[UInt8]>) {
+        append(text: #"{"reply":"#)
+        append(contentsOf: receipt.reply)
+        append(text: #","receipt":{"shard":""#)
+        // A kind's name needs no escaping.
+        receipt.shard.kind.withBytes { append(contentsOf: UnsafeBufferPointer(rebasing: $0)) }
+        append(text: "/", UInt64(receipt.shard.number))
+        append(text: #"","index":"#, receipt.index.rawValue)
+        append(text: #","term":"#, receipt.term.rawValue)
+        append(text: #","revision":"#, receipt.revision)
+        append(text: "}}")
     }
-    append(#"{"reply":"#)
-    bytes += receipt.reply
-    // A kind's name needs no escaping.
-    append(#","receipt":{"shard":""#, receipt.shard.description)
-    append(#"","index":"#, String(receipt.index.rawValue))
-    append(#","term":"#, String(receipt.term.rawValue))
-    append(#","revision":"#, String(receipt.revision))
-    append("}}")
-    return bytes
 }
 
 // MARK: Queries
@@ -151,33 +182,43 @@ private let queryResponses = Responses.read(.record(["reply": "{reply}", "revisi
 /// Begins a payload whose members are texts from a URL.
 private let urlPayloadPrefix = UInt8(ascii: "?")
 
-private func queryFromURL(_ request: APIRequest) async throws -> Answer {
+private func queryFromURL(_ request: APIRequest) throws -> AnswerStep {
     let items = request.target.query.filter { $0.name != Parameter.consistency.name }
     guard items.count <= JSON.textsMax else {
         throw GatewayError.malformed("a URL may have \(JSON.textsMax) members of a query; send more by POST")
     }
     // Duplicate names were already refused.
     let members = JSONValue.object(JSONObject(items.map { ($0.name, .string($0.value)) }))
-    do {
-        return Answer(
-            json: try await request.query(request.target.name, payload: [urlPayloadPrefix] + members.serialized()))
-    } catch let failure as Failure where failure.code == .malformed {
-        throw GatewayError.malformed(failure.message + " (By POST, any member can be given in a JSON body.)")
+    return .call(try request.query(request.target.name, payload: [urlPayloadPrefix] + members.serialized())) {
+        do { return .answer(try QueryResult($0).answer) } catch let failure as Failure where failure.code == .malformed
+        {
+            throw GatewayError.malformed(failure.message + " (By POST, any member can be given in a JSON body.)")
+        }
     }
 }
 
-private func queryFromBody(_ request: APIRequest) async throws -> Answer {
-    let body = try await request.body()
-    guard body.first != urlPayloadPrefix else { throw GatewayError.malformed("the body is not JSON") }
-    return Answer(json: try await request.query(request.target.name, payload: body))
+private func queryFromBody(_ request: APIRequest) throws -> AnswerStep {
+    try request.withBody { body in
+        guard body.first != urlPayloadPrefix else { throw GatewayError.malformed("the body is not JSON") }
+        return .call(try request.query(request.target.name, payload: body)) { .answer(try QueryResult($0).answer) }
+    }
 }
 
-struct QueryDocument: Encodable {
+struct QueryResult {
     var reply: JSONText
     var revision: UInt64
+
+    var answer: Answer { Answer(encoded: json(naming: "reply")) }
+
+    func json(naming name: StaticString) -> [UInt8] {
+        JSON.object { json in
+            json.member(name, reply)
+            json.member("revision", revision)
+        }
+    }
 }
 
-extension QueryDocument {
+extension QueryResult {
     init(_ response: Response) throws {
         switch response {
         case .answered(let answered): self.init(reply: JSONText(checked: answered.value), revision: answered.revision)
@@ -188,10 +229,10 @@ extension QueryDocument {
 }
 
 extension APIRequest {
-    /// Asks the entity in the path.
-    func query(_ name: String, payload: [UInt8]) async throws -> QueryDocument {
-        let query = EntityQuery(
-            kind: target.kind, entity: target.id, name: name, payload: payload, consistency: try consistency())
-        return try QueryDocument(await loop.perform(.query(query)))
+    /// A query to the entity in the path.
+    func query(_ name: String, payload: [UInt8]) throws(GatewayError) -> Request {
+        .query(
+            EntityQuery(
+                kind: target.kind, entity: target.id, name: name, payload: payload, consistency: try consistency()))
     }
 }

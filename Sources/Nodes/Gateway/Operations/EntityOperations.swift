@@ -41,7 +41,7 @@ extension HTTPOperation {
             responses: .read(.record(["state": "{state}", "revision": .count]))
                 .adding(304, "If-None-Match names its revision", .null)
                 .adding(412, "If-Match does not name its revision"),
-            isLimitedByShard: true, handler: state),
+            isLimitedByShard: true, firstStep: state),
         HTTPOperation(
             .delete, "/v1/entities/{kind}/{id}", id: "{kind}-erase", "Erase an entity on all nodes",
             role: .operate, scope: .erasure, label: "state", parameters: [.idempotencyKey],
@@ -107,12 +107,7 @@ extension Parameter {
         ["type": "string", "format": "date-time"])
 }
 
-private struct StateDocument: Encodable {
-    var state: JSONText
-    var revision: UInt64
-}
-
-private func state(_ request: APIRequest) async throws -> Answer {
+private func state(_ request: APIRequest) throws -> AnswerStep {
     let wanted = try request.number(.revision)
     if let text = request.text(.at) {
         guard wanted == nil else { throw GatewayError.malformed("give either at or revision") }
@@ -123,26 +118,28 @@ private func state(_ request: APIRequest) async throws -> Answer {
         }
         // Checked, although every read of a time is linearizable.
         _ = try request.consistency()
-        return try answer(try await state(at: Moment(time), request), to: request)
+        return .task { try answer(try await state(at: Moment(time), request), to: request) }
     }
     // The query without a name gives the state.
-    let now = try await request.query("", payload: [])
-    let revision = wanted ?? now.revision
-    guard revision <= now.revision else { throw Failure.unknownRevision(revision, newest: now.revision) }
-    let state = revision == now.revision ? now.reply : try await replay(to: revision, request)
-    return try answer(StateDocument(state: state, revision: revision), to: request)
+    return .call(try request.query("", payload: [])) { response in
+        let now = try QueryResult(response)
+        guard let wanted, wanted != now.revision else { return .answer(try answer(now, to: request)) }
+        guard wanted < now.revision else { throw Failure.unknownRevision(wanted, newest: now.revision) }
+        return .task {
+            try answer(QueryResult(reply: try await replay(to: wanted, request), revision: wanted), to: request)
+        }
+    }
 }
 
 /// The ETag is the value for a command's `If-Match`. Conditional requests follow RFC 9110 §13.2.2.
-private func answer(_ state: StateDocument, to request: APIRequest) throws(GatewayError) -> Answer {
-    let tag = "\"\(state.revision)\""
+private func answer(_ state: QueryResult, to request: APIRequest) throws(GatewayError) -> Answer {
+    var tag: String { "\"\(state.revision)\"" }
     if let wanted = request.fields[.ifMatch], !isListed(tag, in: wanted) {
         throw GatewayError(
             .preconditionFailed, Failure.Code.revisionMismatch.rawValue,
             "the state is of revision \(state.revision), and If-Match asks for \(wanted.prefix(100))")
     }
-    var answer = Answer(json: state)
-    answer.fields[.eTag] = tag
+    var answer = Answer(encoded: state.json(naming: "state"), revision: state.revision)
     if let known = request.fields[.ifNoneMatch], isListed(tag, in: known, orWeakly: true) {
         answer.fields[.contentType] = nil
         (answer.status, answer.body) = (.notModified, .bytes([]))
@@ -177,7 +174,7 @@ private func beginReplay(_ request: APIRequest) async throws -> EntityReplay {
     return EntityReplay(runtime)
 }
 
-private func state(at time: Moment, _ request: APIRequest) async throws -> StateDocument {
+private func state(at time: Moment, _ request: APIRequest) async throws -> QueryResult {
     var replay = try await beginReplay(request)
     defer { replays.release() }
     let deadline = ContinuousClock.now + replayTimeout
@@ -193,7 +190,7 @@ private func state(at time: Moment, _ request: APIRequest) async throws -> State
         }
         try replay.apply(event.event.bytes, of: event.version ?? 1)
     }
-    return StateDocument(state: JSONText(checked: try past.state ?? replay.state()), revision: past.revision)
+    return QueryResult(reply: JSONText(checked: try past.state ?? replay.state()), revision: past.revision)
 }
 
 /// Rebuilds an earlier state.
@@ -230,7 +227,7 @@ private func erase(_ request: APIRequest) async throws -> Answer {
     guard let entity = String(validating: request.target.id, as: UTF8.self) else {
         throw GatewayError.malformed("the entity id is not UTF-8")
     }
-    let key = request.fields.value(of: .idempotencyKey)
+    let key = request.fields[.idempotencyKey]
     _ = try idempotencyKey(request.fields)
     return Answer(json: try await request.erase(entity, of: request.target.kind, key: key, patience: .seconds(1)))
 }

@@ -52,12 +52,16 @@ enum RevisionCondition {
     private static let invalidList = GatewayError.malformed(
         "If-Match takes revisions in double quotes, as the ETag of the entity's state has it: \"15\"")
 
+    /// Nil if it takes a read to choose one.
+    var onlyRevision: UInt64? {
+        if case .oneOf(let revisions) = self, revisions.count == 1 { revisions[0] } else { nil }
+    }
+
     /// The revision that the command must expect. The owner also gets a command that will not fit, as it may be the
     /// retry of one that did.
     func revision(for request: APIRequest) async throws -> UInt64 {
         switch self {
         case .oneOf(let revisions):
-            guard revisions.count > 1 else { return revisions[0] }
             let current = try await Self.currentRevision(request)
             return revisions.last { $0 <= current } ?? revisions[0]
         case .withoutEvents:
@@ -74,6 +78,6 @@ enum RevisionCondition {
     }
 
     private static func currentRevision(_ request: APIRequest) async throws -> UInt64 {
-        try await request.query("", payload: []).revision
+        try QueryResult(await request.loop.perform(request.query("", payload: []))).revision
     }
 }

@@ -6,20 +6,25 @@ internal import HoldfastProtocol
 internal import Logging
 
 /// A routed and authorized request, with what its handler needs of the node.
-struct APIRequest: Sendable {
-    typealias BodyReader = @Sendable () async throws(GatewayError) -> [UInt8]
-
-    /// As in `X-Request-ID`.
-    let id: String
-    let method: HTTPRequest.Method
+final class APIRequest: Sendable {
     let target: RequestTarget
-    let fields: HTTPFields
     /// Nil if no token is needed.
     let caller: AccessCaller?
     let responder: Responder
-    let loop: GatewayLoop
-    let readBody: BodyReader
+    private let open: OpenRequest
 
+    init(_ open: OpenRequest, target: RequestTarget, caller: AccessCaller?, responder: Responder) {
+        self.open = open
+        self.target = target
+        self.caller = caller
+        self.responder = responder
+    }
+
+    /// As in `X-Request-ID`.
+    var id: String { open.id }
+    var method: HTTPRequest.Method { open.head.method }
+    var fields: RequestFields { open.head.fields }
+    var loop: GatewayLoop { open.loop }
     var backend: any GatewayBackend { responder.backend }
     var timeout: Duration { responder.configuration.requestTimeout }
     var limits: AccessLimits { caller?.limits ?? AccessLimits() }
@@ -61,9 +66,21 @@ struct APIRequest: Sendable {
 
     // MARK: The body
 
-    /// A body may take minutes to arrive, so the token is checked again after it.
     func body() async throws(GatewayError) -> [UInt8] {
-        let bytes = try await readBody()
+        switch open.body {
+        case .arrived(let bytes): try authorized(bytes)
+        case .awaited(let read): try authorized(try await read())
+        }
+    }
+
+    /// Goes on with the body: at once if it has arrived, otherwise in a task.
+    func withBody(_ next: @escaping @Sendable ([UInt8]) throws -> AnswerStep) throws -> AnswerStep {
+        if case .arrived(let bytes) = open.body { return try next(authorized(bytes)) }
+        return .task { [self] in try await loop.answer(after: next(await body())) }
+    }
+
+    /// A body may take minutes to arrive, so the token is checked again after it.
+    private func authorized(_ bytes: [UInt8]) throws(GatewayError) -> [UInt8] {
         guard isStillAuthorized else {
             throw .unauthorized(
                 "the token was revoked or changed while the request arrived; nothing happened", problem: "invalid_token"
@@ -90,7 +107,7 @@ struct APIRequest: Sendable {
         if let coding = fields[.contentEncoding], coding.lowercased() != "identity" {
             throw unsupported("not be compressed")
         }
-        guard let type = fields.value(of: .contentType) else {
+        guard let type = fields[.contentType] else {
             guard fields[.transferEncoding] != nil || fields[.contentLength] ?? "0" != "0" else { return }
             throw unsupported("be JSON: send Content-Type: application/json")
         }
@@ -103,39 +120,11 @@ struct APIRequest: Sendable {
     }
 }
 
-extension HTTPFields {
-    /// Like the subscript, which is slow for a field that is present. Not for cookies, which have another separator.
-    func value(of name: HTTPField.Name) -> String? {
-        var found: String?
-        for field in self where field.name == name { found = found.map { "\($0), \(field.value)" } ?? field.value }
-        return found
-    }
-}
-
 extension HTTPField.Name {
-    static let hostField = HTTPField.Name("Host")!
     static let contentTypeOptions = HTTPField.Name("X-Content-Type-Options")!
-    static let fetchSite = HTTPField.Name("Sec-Fetch-Site")!
-    static let idempotencyKey = HTTPField.Name("Idempotency-Key")!
     static let idempotentReplayed = HTTPField.Name("Idempotent-Replayed")!
-    static let traceparent = HTTPField.Name("Traceparent")!
-    static let lastEventID = HTTPField.Name("Last-Event-ID")!
     static let referrerPolicy = HTTPField.Name("Referrer-Policy")!
     static let requestID = HTTPField.Name("X-Request-ID")!
-}
-
-extension String {
-    /// Nil unless the bytes are UTF-8. Faster than `init(validating:as:)` for ASCII.
-    init?(utf8 bytes: ArraySlice<UInt8>) {
-        if bytes.allSatisfy({ $0 < 0x80 }) {
-            self.init(decoding: bytes, as: UTF8.self)
-        } else {
-            self.init(validating: bytes, as: UTF8.self)
-        }
-    }
-
-    /// Proxies may change or drop other bytes in a header field.
-    var isVisibleASCII: Bool { utf8.allSatisfy { (0x21...0x7E).contains($0) } }
 }
 
 extension UInt64 {

@@ -105,7 +105,7 @@ extension HTTPRoute {
         let request = Request(
             cluster: cluster, timeout: api.timeout, caller: cluster.caller, parameters: api.target.parameters,
             query: Dictionary(api.target.query.map { ($0.name, $0.value) }) { $1 }, body: try await api.body(),
-            field: { [fields = api.fields] in Responder.FieldsExtractor().extract(key: $0, from: fields) },
+            field: { [fields = api.fields] in fields[named: $0] },
             readModels: { [responder = api.responder] in try responder.application.readModels(of: responder) })
         do {
             // A new task leaves the gateway's threads, where a handler that blocks would delay health checks.

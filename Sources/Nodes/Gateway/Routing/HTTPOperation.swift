@@ -34,6 +34,8 @@ package final class HTTPOperation: Sendable {
 
     /// Throws a `GatewayError`, or a `Failure` if nothing happened.
     typealias Handler = @Sendable (APIRequest) async throws -> Answer
+    /// A handler that needs no task. Throws the same.
+    typealias StepHandler = @Sendable (APIRequest) throws -> AnswerStep
 
     /// `GET` includes `HEAD`.
     let method: HTTPRequest.Method
@@ -54,13 +56,25 @@ package final class HTTPOperation: Sendable {
     let isLimitedByShard: Bool
     /// Browsers send a `POST` from any site's page without a preflight, so by default those are refused.
     let allowsForeignPages: Bool
-    let handler: Handler
+    let firstStep: StepHandler
 
-    init(
+    /// An operation whose handler runs in a task.
+    convenience init(
         _ method: HTTPRequest.Method, _ path: String, id: String, _ summary: String, role: AccessRole?,
         scope: Scope = .cluster, label: String = "operation", parameters: [Parameter] = [], body: Body? = nil,
         responses: Responses = .change, isLimitedByShard: Bool = false, allowsForeignPages: Bool = false,
         handler: @escaping Handler
+    ) {
+        self.init(
+            method, path, id: id, summary, role: role, scope: scope, label: label, parameters: parameters, body: body,
+            responses: responses, isLimitedByShard: isLimitedByShard, allowsForeignPages: allowsForeignPages,
+            firstStep: { request in .task { try await handler(request) } })
+    }
+
+    init(
+        _ method: HTTPRequest.Method, _ path: String, id: String, _ summary: String, role: AccessRole?,
+        scope: Scope, label: String, parameters: [Parameter], body: Body? = nil, responses: Responses,
+        isLimitedByShard: Bool, allowsForeignPages: Bool = false, firstStep: @escaping StepHandler
     ) {
         self.method = method
         self.path = path
@@ -74,7 +88,7 @@ package final class HTTPOperation: Sendable {
         self.responses = responses
         self.isLimitedByShard = isLimitedByShard
         self.allowsForeignPages = allowsForeignPages || method != .post
-        self.handler = handler
+        self.firstStep = firstStep
     }
 
     /// Refuses unknown parameters, so that a misspelt one is not silently ignored. Outside `/v1` they are ignored, as

@@ -5,9 +5,12 @@ internal import Synchronization
 /// The operations that share a path. Those below an entity share `…/{id}/{name}`, as only the kind's code can tell
 /// commands from queries.
 final class Route: Sendable {
-    fileprivate static let all: [Route] = Dictionary(grouping: HTTPOperation.all) { operation in
+    private static let all: [Route] = Dictionary(grouping: HTTPOperation.all) { operation in
         operation.path.firstRange(of: "{id}/").map { operation.path[..<$0.upperBound] + "{name}" } ?? operation.path
     }.sorted { $0.key < $1.key }.map { Route($0.key, $0.value) }
+    private static let bySegmentCount: [[Route]] = (0...all.reduce(0) { max($0, $1.segments.count) }).map { count in
+        all.filter { $0.segments.count == count }
+    }
 
     fileprivate enum Segment: Equatable {
         case kind, id, name, command, query
@@ -43,18 +46,26 @@ final class Route: Sendable {
         entries = operations.map { ($0, .name) }
     }
 
-    /// - Parameter parts: where the path's segments are in `bytes`.
-    fileprivate func matches(_ parts: [Range<Int>], of bytes: [UInt8]) -> Bool {
-        parts.count == segments.count
-            && parts.indices.allSatisfy { index in
-                switch segments[index] {
-                case .fixed(let text):
-                    parts[index].count == text.utf8.count && bytes[parts[index]].elementsEqual(text.utf8)
-                // An empty id is malformed, not an unknown path.
-                case .id: true
-                default: !parts[index].isEmpty
-                }
+    fileprivate static func matching(_ path: Bytes, or applicationRoutes: [Route]) -> Route? {
+        let count = path.count { $0 == UInt8(ascii: "/") } + 1
+        if count < bySegmentCount.count, let route = bySegmentCount[count].first(where: { $0.matches(path) }) {
+            return route
+        }
+        return applicationRoutes.first { $0.segments.count == count && $0.matches(path) }
+    }
+
+    /// - Parameter path: has as many segments as this route.
+    private func matches(_ path: Bytes) -> Bool {
+        var rest = path
+        return segments.allSatisfy { segment in
+            let part = rest.takeSegment()
+            return switch segment {
+            case .fixed(let text): text.withBytes { $0.elementsEqual(part) }
+            // An empty id is malformed, not an unknown path.
+            case .id: true
+            default: !part.isEmpty
             }
+        }
     }
 
     /// The operations for an entity's command or query `name`; all of them if the path has no name.
@@ -77,6 +88,15 @@ final class Route: Sendable {
     /// The operation that needs the lowest role. Who may use it may also learn the path's methods.
     var leastRestricted: HTTPOperation {
         entries.map(\.operation).reduce(entries[0].operation) { ($1.role ?? .read) < ($0.role ?? .read) ? $1 : $0 }
+    }
+}
+
+extension Bytes {
+    /// Removes a path's first segment and the slash behind it.
+    fileprivate mutating func takeSegment() -> Bytes {
+        let segment = prefix { $0 != UInt8(ascii: "/") }
+        self = dropFirst(segment.count + 1)
+        return segment
     }
 }
 
@@ -122,42 +142,32 @@ struct RequestTarget: Sendable {
             text = String(text[scheme.upperBound...].drop { $0 != "/" && $0 != "?" })
         }
         if text.isEmpty || text.utf8.first == UInt8(ascii: "?") { text = "/" + text }
-        let bytes = text.withUTF8 { Array($0) }
-        let end = bytes.firstIndex(of: UInt8(ascii: "?")) ?? bytes.count
-        let parts = Self.segments(of: bytes, before: end)
-        guard
-            let route = Route.all.first(where: { $0.matches(parts, of: bytes) })
-                ?? applicationRoutes.first(where: { $0.matches(parts, of: bytes) })
-        else {
-            let path = String(decoding: bytes[..<end], as: UTF8.self)
+        self = try text.withBytes { (bytes) throws(GatewayError) in try RequestTarget(bytes, or: applicationRoutes) }
+    }
+
+    private init(_ bytes: Bytes, or applicationRoutes: [Route]) throws(GatewayError) {
+        var path = bytes.prefix { $0 != UInt8(ascii: "?") }
+        let items = bytes[path.endIndex...].dropFirst()
+        guard let route = Route.matching(path, or: applicationRoutes) else {
+            let path = String(decoding: path, as: UTF8.self)
             throw GatewayError(
                 .notFound, "not-found", "there is nothing at \(path.prefix(200)); /openapi.json lists what there is")
         }
         self.route = route
-        for (segment, part) in zip(route.segments, parts) {
+        for segment in route.segments {
+            let part = path.takeSegment()
             switch segment {
-            case .kind: kind = try Self.decodedText(bytes[part], "the kind")
-            case .id: id = Array(try Self.decoded(bytes[part], "the entity id"))
-            case .name, .command, .query: name = try Self.decodedText(bytes[part], "the command")
-            case .parameter(let name): parameters[name] = try Self.decodedText(bytes[part], name)
+            case .kind: kind = try Self.decodedText(part, "the kind")
+            case .id: id = try Self.decoded(part, "the entity id") ?? Array(UnsafeBufferPointer(rebasing: part))
+            case .name, .command, .query: name = try Self.decodedText(part, "the command")
+            case .parameter(let name): parameters[name] = try Self.decodedText(part, name)
             case .fixed: break
             }
         }
-        if end < bytes.count { query = try Self.items(bytes[(end + 1)...]) }
+        if !items.isEmpty { query = try Self.items(items) }
     }
 
-    private static func segments(of bytes: [UInt8], before end: Int) -> [Range<Int>] {
-        var parts: [Range<Int>] = []
-        parts.reserveCapacity(8)
-        var start = 0
-        for index in 0...end where index == end || bytes[index] == UInt8(ascii: "/") {
-            parts.append(start..<index)
-            start = index + 1
-        }
-        return parts
-    }
-
-    private static func items(_ text: ArraySlice<UInt8>) throws(GatewayError) -> [QueryItem] {
+    private static func items(_ text: Bytes) throws(GatewayError) -> [QueryItem] {
         var items: [QueryItem] = []
         for part in text.split(separator: UInt8(ascii: "&")) {
             let halves = part.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -173,10 +183,11 @@ struct RequestTarget: Sendable {
         return items
     }
 
-    private static func decodedText(_ text: ArraySlice<UInt8>, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
+    private static func decodedText(_ text: Bytes, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
         throws(GatewayError) -> String
     {
-        guard let decoded = String(utf8: try decoded(text, what, plus: plus)) else {
+        let bytes = try decoded(text, what, plus: plus)
+        guard let decoded = bytes.map({ String(utf8: $0) }) ?? String(utf8: text) else {
             throw .malformed("\(what) is not UTF-8")
         }
         return decoded
@@ -185,11 +196,12 @@ struct RequestTarget: Sendable {
     /// Decodes percent-encoding (RFC 3986 §2.1).
     /// - Parameter plus: the meaning of a plus sign. In a query it is a space, as curl, Python's `urlencode` and
     ///   browsers' `URLSearchParams` write it (URL standard, application/x-www-form-urlencoded).
-    private static func decoded(_ text: ArraySlice<UInt8>, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
-        throws(GatewayError) -> ArraySlice<UInt8>
+    /// - Returns: nil if there is nothing to decode.
+    private static func decoded(_ text: Bytes, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
+        throws(GatewayError) -> [UInt8]?
     {
-        guard text.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") }) else { return text }
-        var bytes: ArraySlice<UInt8> = []
+        guard text.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") }) else { return nil }
+        var bytes: [UInt8] = []
         var rest = text
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "%") else {
@@ -220,8 +232,11 @@ final class KindNames: Sendable {
 
     init(_ backend: any GatewayBackend) { self.backend = backend }
 
+    /// Nil if `names(of:)` would have to ask the node.
+    func knownNames(of kind: String) -> Names? { known.withLock { $0[kind] } }
+
     func names(of kind: String) async -> Names {
-        if let names = known.withLock({ $0[kind] }) { return names }
+        if let names = knownNames(of: kind) { return names }
         let running = await backend.runningKinds()
         return known.withLock { known in
             for runtime in running {

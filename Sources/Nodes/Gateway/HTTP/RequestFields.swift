@@ -1,0 +1,110 @@
+internal import HTTPTypes
+
+/// A request's header fields. They stay bytes until one is asked for, and the names that the gateway reads become
+/// numbers: most look-ups are for fields that are absent, which costs `HTTPFields` a comparison of texts with each one.
+struct RequestFields: Hashable, Sendable {
+    enum Name: CaseIterable {
+        case host, contentType, contentLength, idempotencyKey, authorization, accept, connection, contentEncoding
+        case expect, fetchSite, ifMatch, ifNoneMatch, lastEventID, origin, requestedMethod, traceparent
+        case transferEncoding
+
+        var text: StaticString {
+            switch self {
+            case .host: "Host"
+            case .contentType: "Content-Type"
+            case .contentLength: "Content-Length"
+            case .idempotencyKey: "Idempotency-Key"
+            case .authorization: "Authorization"
+            case .accept: "Accept"
+            case .connection: "Connection"
+            case .contentEncoding: "Content-Encoding"
+            case .expect: "Expect"
+            case .fetchSite: "Sec-Fetch-Site"
+            case .ifMatch: "If-Match"
+            case .ifNoneMatch: "If-None-Match"
+            case .lastEventID: "Last-Event-ID"
+            case .origin: "Origin"
+            case .requestedMethod: "Access-Control-Request-Method"
+            case .traceparent: "Traceparent"
+            case .transferEncoding: "Transfer-Encoding"
+            }
+        }
+
+        private static let all = allCases
+
+        init?(_ bytes: Bytes) {
+            let found = Self.all.first { name in
+                let text = name.text
+                return bytes.equalsIgnoringCase(
+                    UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+            }
+            guard let found else { return nil }
+            self = found
+        }
+    }
+
+    /// Where a field is in `bytes`.
+    private struct Field: Hashable {
+        var known: Name?
+        var name: Range<Int>
+        var value: Range<Int>
+    }
+
+    private var bytes: [UInt8] = []
+    private var fields: [Field] = []
+
+    /// - Parameter known: the result of `Name(name)`.
+    mutating func append(_ name: Bytes, known: Name?, value: Bytes) {
+        if fields.isEmpty {
+            // Enough for most programs; browsers send more.
+            bytes.reserveCapacity(256)
+            fields.reserveCapacity(8)
+        }
+        let (start, middle) = (bytes.count, bytes.count + name.count)
+        bytes.append(contentsOf: UnsafeBufferPointer(rebasing: name))
+        bytes.append(contentsOf: UnsafeBufferPointer(rebasing: value))
+        fields.append(Field(known: known, name: start..<middle, value: middle..<bytes.count))
+    }
+
+    func contains(_ name: Name) -> Bool { fields.contains { $0.known == name } }
+
+    /// The values of all fields of that name, as one list.
+    subscript(name: Name) -> String? { values(separatedBy: ", ") { $0.known == name } }
+
+    /// The same for any name, which tracers and an application's routes may ask for.
+    subscript(named name: String) -> String? {
+        bytes.withUnsafeBufferPointer { bytes in
+            values(separatedBy: name.lowercased() == "cookie" ? "; " : ", ") {
+                bytes[$0.name].equalsIgnoringCase(name.utf8)
+            }
+        }
+    }
+
+    private func values(separatedBy separator: String, where isWanted: (Field) -> Bool) -> String? {
+        var found: String?
+        for field in fields where isWanted(field) {
+            let value = bytes.withUnsafeBufferPointer { String(decoding: $0[field.value], as: UTF8.self) }
+            found = found.map { $0 + separator + value } ?? value
+        }
+        return found
+    }
+}
+
+extension RequestFields {
+    init(_ fields: HTTPFields) {
+        for field in fields {
+            field.name.rawName.withBytes { name in
+                field.withUnsafeBytesOfValue { append(name, known: Name(name), value: $0[...]) }
+            }
+        }
+    }
+}
+
+extension Bytes {
+    fileprivate func equalsIgnoringCase(_ other: some Collection<UInt8>) -> Bool {
+        func small(_ byte: UInt8) -> UInt8 {
+            byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
+        }
+        return count == other.count && elementsEqual(other) { small($0) == small($1) }
+    }
+}
