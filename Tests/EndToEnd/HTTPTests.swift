@@ -45,6 +45,8 @@ extension EndToEnd {
                 let state = try await curl("\(other)/v1/entities/counter/alice", stage: stage)
                 #expect(state == #"{"state":{"balance":10},"revision":1}"#)
                 #expect(try await stage.get("alice", at: second).line == "10")
+                // The second node is ready only when it has its replicas.
+                _ = try await stage.run(["cluster", "wait", "2", "--settled"], at: first)
                 let ready = try await curl("--fail", "\(other)/readyz", stage: stage)
                 #expect(ready.contains("ready"))
                 let members = try JSONValue.parse(try await curl("\(base)/v1/cluster", stage: stage))["members"]?.array

@@ -14,6 +14,8 @@ final class ThreeEngines {
     var batches = 0
     /// Whether the network loses a message.
     var loses: (_ from: NodeID, PeerMessage) -> Bool = { _, _ in false }
+    /// Nodes that get no messages.
+    var deaf: Set<NodeID> = []
     /// Plays the part of the journals that keeps states; returns whether it has answered anything.
     var performs: (Engine, EngineOutputs) -> Bool = { _, _ in false }
     private(set) var responses: [UInt64: Response] = [:]
@@ -41,9 +43,9 @@ final class ThreeEngines {
     }
 
     /// Starts one more node.
-    func join() throws {
+    func join(at address: String? = nil) throws {
         let number = UInt64(engines.count + 1)
-        let (id, address) = (UniqueID(high: 1, low: number), try NodeAddress("node:\(number)"))
+        let (id, address) = (UniqueID(high: 1, low: number), try NodeAddress(address ?? "node:\(number)"))
         if number > 1 { try order(.join(file: id, name: "", address: address, startCounter: 1, process: id)) }
         let identity = FileIdentity(
             file: id, cluster: nil, node: nil, name: nil, starts: StartHistory(count: 1, process: id))
@@ -123,7 +125,9 @@ final class ThreeEngines {
             engine.entriesLoaded(
                 load.group, for: load.peer, [log[load.from]!], previousTerm: log[load.from.previous]?.term ?? .zero)
         }
-        for frame in outputs.frames where !dead.contains(frame.to) { try deliver(frame, from: engine.node) }
+        for frame in outputs.frames where !dead.contains(frame.to) && !deaf.contains(frame.to) {
+            try deliver(frame, from: engine.node)
+        }
         return hasAnswered || outputs.batch != nil || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty
     }
 

@@ -25,7 +25,12 @@ struct StatusTests {
         _ = try await one.entities(Counter.self, shards: 4)
         let two = try await start("two", seeds: [one.address])
         try await one.waitFor(members: 2)
-        try await one.waitUntilSettled()
+        // It gets replicas only after it has been connected for two seconds.
+        try await two.waitUntilServing()
+        let early = await two.obstacles()
+        #expect(try await one.status().isSettled || !early.isEmpty)
+        try await one.waitUntilSettled(members: 2)
+        #expect(await one.obstacles() + two.obstacles() == [])
         func owned() async throws -> [String] { try await one.status().shards.filter { $0.owner != nil }.map(\.shard) }
 
         await two.abandon()

@@ -20,7 +20,7 @@ extension ClusterStatus {
         return reported.contains(coordinator) ? Problem.list(nodes: reported) : "node \(coordinator) and perhaps others"
     }
 
-    private var reachable: Set<NodeID> { Set(members.filter(\.isReachable).map(\.node)) }
+    var reachable: Set<NodeID> { Set(members.filter(\.isReachable).map(\.node)) }
 
     private var ownerProblems: [Problem] {
         let reachable = reachable

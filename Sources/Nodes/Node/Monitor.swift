@@ -26,6 +26,8 @@ final class Monitor: Sendable {
     let models = Mutex<[Model: Progress]>([:])
     /// As last measured.
     let lags = Mutex<[ReaderLag]>([])
+    /// See `Node.obstacles()`. It stays set, so that load or a repair never makes all nodes unready at once.
+    let hasCaughtUp = Atomic(false)
 
     /// Runs until its task is cancelled.
     func run(_ node: Node) async {

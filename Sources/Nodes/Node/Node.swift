@@ -251,15 +251,6 @@ public final class Node: ClusterAccess, Service {
 
 /// What a gateway in the same process needs beside requests.
 extension Node {
-    /// Why this node should get no requests now, as messages for operators; empty if it serves.
-    public func obstacles() async -> [String] {
-        let found = try? await onLoop { core -> [String]? in
-            guard !core.hasStopped else { return nil }
-            return core.engine.obstacles + (core.transport.accepting.isShort ? [AcceptWatch.obstacle] : [])
-        }
-        return found ?? ["the node has stopped"]
-    }
-
     /// The cluster's problems, one line for each; `holdfast cluster status` has the details.
     public func concerns() async -> [String] {
         ((try? await onLoop { $0.engine.problems }) ?? []).map { problem in
