@@ -1,3 +1,4 @@
+import HoldfastDirectory
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
@@ -54,6 +55,47 @@ import Testing
         list.heard([newer] + (1...99).map { away("gone", node: $0) }, from: NodeID(2), now: .zero)
         let names = shown([Problem(.diskFull, nodes: [NodeID(1)], "full")], at: 0).map(\.name)
         #expect(names == ["disk-full"] + Array(repeating: "node-unreachable", count: 20) + ["from-the-future"])
+    }
+
+    /// The problems of each running node, after they have lasted long enough.
+    private func problems(_ cluster: ThreeEngines) throws -> [[String]] {
+        for _ in 1...12 {
+            for engine in cluster.running { engine.findProblems(adding: []) }
+            try cluster.pass(.seconds(1))
+        }
+        return cluster.running.map { $0.problems.map { "\($0.name): \($0.message)" } }
+    }
+
+    @Test func `a node that can send but gets nothing is named, and cannot blame the others`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        cluster.deaf = [NodeID(3)]
+        let found = try problems(cluster)
+        let expected = ["node-unreachable: node 3 gets no messages from node 1, although it can send"]
+        #expect(Array(found[..<2]) == [expected, expected])
+        #expect(found[2].first?.hasPrefix("no-majority") == true)
+        #expect(cluster.running.map(\.health.coordinator) == [NodeID(1), NodeID(1), nil])
+        cluster.deaf = []
+        #expect(try problems(cluster) == [[], [], []])
+    }
+
+    @Test func `replicas that share a host are a problem, unless the whole cluster is on one`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 2)
+        #expect(try problems(cluster) == [[], [], []])
+        try cluster.join(at: "other:1")
+        try cluster.pass(.seconds(10))
+        let message =
+            "nodes 1, 2 and 3 run on node, whose loss would take the majority of directory, counter/0 and counter/1"
+        #expect(try problems(cluster) == Array(repeating: ["shared-host: \(message)"], count: 4))
+        #expect(cluster.running.compactMap { $0.clusterStatus() }.map(\.unsettledReason) == [nil])
+
+        try cluster.join(at: "third:1")
+        try cluster.order(.remove(node: NodeID(2)))
+        try cluster.order(.remove(node: NodeID(3)))
+        try cluster.pass(.seconds(15))
+        // Real nodes refuse the connections of removed ones.
+        cluster.kill(2)
+        cluster.kill(3)
+        #expect(try problems(cluster) == [[], [], []])
     }
 
     private func problems(_ node: LoneNode) throws -> [String] {

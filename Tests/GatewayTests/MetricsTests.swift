@@ -8,6 +8,7 @@ import Testing
     @Test func `a scrape counts what was done, by kind and outcome`() async throws {
         let telemetry = TelemetryRegistry()
         telemetry.makeCounter(label: "orders_total", dimensions: []).increment(by: 3)
+        telemetry.makeMeter(label: "holdfast_http_connections", dimensions: []).set(Int64(99))
         try await GatewayStage.runNode(change: { $0.telemetry = telemetry }) { address in
             let path = "/v1/entities/counter/alice/increment"
             for _ in 0..<3 {
@@ -23,7 +24,10 @@ import Testing
             let scrape = try await HTTPAnswer.to("GET", "/metrics", at: address)
             #expect(scrape.status == 200 && scrape.fields["content-type"] == "text/plain; version=0.0.4; charset=utf-8")
             let lines = scrape.body.split(separator: "\n")
+            let families = lines.filter { $0.hasPrefix("# TYPE ") }
+            #expect(Set(families).count == families.count, "the application's metric has the name of the node's")
             for expected in [
+                "holdfast_coordinator 1", "holdfast_starts_total 1",
                 #"holdfast_commands_total{kind="counter",outcome="committed"} 1"#,
                 #"holdfast_commands_total{kind="counter",outcome="repeated"} 2"#,
                 #"holdfast_commands_total{kind="counter",outcome="refused"} 1"#,

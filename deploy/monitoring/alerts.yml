@@ -10,14 +10,14 @@ groups:
           summary: 'a recovery was interrupted, and the shards that it froze refuse requests'
           runbook: 'Run `holdfast cluster recover --yes` to finish the recovery. Do not start the nodes that it has given up: they cannot return.'
       - alert: HoldfastNoMajority
-        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="no-majority"})'
+        expr: 'min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="no-majority"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="no-majority"} unless on (job, namespace) holdfast_coordinator > 0))'
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: 'shards have no majority and refuse requests'
-          runbook: 'If the nodes are restarting, wait. Otherwise start them, or repair the network. If they are lost for good, run `holdfast cluster recover`.'
+          runbook: 'If the nodes are restarting, wait. Otherwise ask them for their status: if they serve, the node that reports this is cut off. Start them, or repair the network. If they are lost for good, run `holdfast cluster recover`.'
       - alert: HoldfastNoOwner
-        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="no-owner"})'
+        expr: 'min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="no-owner"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="no-owner"} unless on (job, namespace) holdfast_coordinator > 0))'
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -66,7 +66,7 @@ groups:
           summary: 'the limit of open files is reached, and new connections wait'
           runbook: 'Raise the limit (`ulimit -n`, `LimitNOFILE`) and restart the node, or close idle clients.'
       - alert: HoldfastNodeUnreachable
-        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="node-unreachable"}) unless on (job, namespace) holdfast_problem_start_time_seconds{problem="no-majority"}'
+        expr: 'min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="node-unreachable"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="node-unreachable"} unless on (job, namespace) holdfast_coordinator > 0)) unless on (job, namespace) min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="no-majority"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="no-majority"} unless on (job, namespace) holdfast_coordinator > 0))'
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -121,6 +121,13 @@ groups:
         annotations:
           summary: 'clocks are more than a second apart'
           runbook: 'Synchronize them with NTP: timers, certificates and event times depend on them.'
+      - alert: HoldfastSharedHost
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="shared-host"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'replicas of a shard share a host, whose loss would stop the shard'
+          runbook: 'Run nodes on at least three hosts, and give the nodes of each host the same `--zone`. The cluster then moves the replicas apart.'
       - alert: HoldfastVersionsDiffer
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="versions-differ"})'
         for: 30m
@@ -185,12 +192,12 @@ groups:
           summary: 'a read model cannot continue'
           runbook: 'Fix the error in the projection or its database. `projection skip` skips a failing change, and `projection rebuild` starts over.'
       - alert: HoldfastDown
-        expr: 'max by (job, namespace) (up{job=~".*holdfast.*"}) == 0 or absent(up{job=~".*holdfast.*"})'
+        expr: '(group by (job, namespace) (last_over_time(holdfast_replicas[1d])) unless on (job, namespace) up == 1) or (max by (job, namespace) (max_over_time(up{job=~".*holdfast.*"}[1d])) == 0 and on (job, namespace) up{job=~".*holdfast.*"}) or (absent(up{job=~".*holdfast.*"}) unless on () last_over_time(holdfast_replicas[1d]))'
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: 'Prometheus can scrape no node'
-          runbook: 'Start the nodes. If they run, check the token and CA of the scrape job, whose name must contain `holdfast`.'
+          runbook: 'Start the nodes. If they run, check the token and CA of the scrape job, whose name must contain `holdfast`. If the cluster is gone for good, silence the alert for a day.'
       - alert: HoldfastRequestsFailing
         expr: 'sum by (job, namespace) (rate(holdfast_requests_failed_total{outcome!="invalid"}[2m])) > 0'
         for: 5m
@@ -206,14 +213,28 @@ groups:
           summary: 'a node''s certificate expires within two days'
           runbook: 'Replace its file. The node reloads it without a restart.'
       - alert: HoldfastDiskFilling
-        expr: 'predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0'
+        expr: 'predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes'
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: 'at this rate a disk is full within a day'
           runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
+      - alert: HoldfastNodeNotScraped
+        expr: 'up == 0 and on (job, namespace) max by (job, namespace) (holdfast_peers_connected) >= count by (job, namespace) (holdfast_peers_connected)'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Prometheus cannot scrape a node that the others reach, and misses its disk and certificate'
+          runbook: 'Read the target''s error in Prometheus. Check the node''s HTTP port, tokens and certificate.'
+      - alert: HoldfastNodeFlapping
+        expr: 'changes(holdfast_starts_total[30m]) >= 3 or on (job, namespace) changes((min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="node-unreachable"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="node-unreachable"} unless on (job, namespace) holdfast_coordinator > 0)))[30m:]) >= 3'
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
+          runbook: 'Read the node''s log, and check its memory and network. Stop no other node meanwhile.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 26 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-behind|disk-low|keys-high|wal-held|certificate-expiring|clocks-apart|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 26)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 27 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-behind|disk-low|keys-high|wal-held|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 27)'
         for: 30m
         labels: {severity: warning}
         annotations:

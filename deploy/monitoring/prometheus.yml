@@ -2,7 +2,7 @@
 global: {scrape_interval: 15s, evaluation_interval: 15s}
 rule_files: [alerts.yml]
 scrape_configs:
-  # One job for each cluster, with `holdfast` in its name.
+  # One job for each cluster, with `holdfast` in its name. A second job would raise each alert a second time.
   - job_name: holdfast
     scheme: https
     tls_config: {ca_file: ca.pem}

@@ -4,6 +4,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: holdfast
+  # kube-prometheus-stack ignores monitors and rules without this label. Replace the value with the name of its Helm release.
+  labels: {release: kube-prometheus-stack}
 spec:
   selector:
     matchLabels: {app: holdfast}
@@ -14,7 +16,7 @@ spec:
       authorization:
         credentials: {name: holdfast-metrics, key: token}
       tlsConfig:
-        # Prometheus connects to the pods' addresses, which the certificate does not name.
+        # Prometheus connects to the pods' addresses, which the certificate does not name. Replace `default` with your namespace.
         serverName: holdfast-client.default.svc
         ca:
           secret: {name: holdfast-tls, key: ca.crt}

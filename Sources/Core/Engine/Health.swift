@@ -78,6 +78,10 @@ public struct EngineHealth: Sendable {
     package var backlogs: [[String]: Double] = [:]
     /// By kind: the idempotency keys of the replicas here, and the share of its bound that the fullest one uses.
     package var keys: [String: (count: Int, ratio: Double)] = [:]
+    /// Nil while this node is cut off, or no coordinator is elected.
+    package var coordinator: NodeID?
+    /// How often a process has started on this node's journal.
+    package var starts: UInt64 = 0
 
     public struct Work: Sendable {
         public var kind: String
@@ -108,6 +112,8 @@ extension Engine {
         health.forwarding = forwarded.items.count
         health.peersConnected = addressBook.addresses.count { peers[$0.node]?.isConnected ?? false }
         health.isDiskImpaired = disk.isImpaired
+        health.coordinator = coordinatorInReach
+        health.starts = identity.starts.count
         var lag: [NodeID: EngineHealth.PeerLag] = [:]
         for replica in replicas {
             health.uncommitted += replica.callers.entries.count
@@ -173,6 +179,8 @@ extension Engine {
 
     /// Every kind that this process runs, by name.
     public var runningKinds: [KindRuntime] { runtimes.values.sorted { $0.name < $1.name } }
+
+    package var hasLostMajority: Bool { replicas.contains(where: \.majority.isLost) }
 
     /// Why this node should get no requests now, as messages for operators; empty if it serves.
     public var obstacles: [String] {

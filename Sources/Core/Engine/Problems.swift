@@ -37,7 +37,19 @@ struct ProblemList {
         reports = reports.filter { now - $0.value.at <= Self.lifetime }
         // In the same order on every node, so that all show the same message. The coordinator knows most.
         let reporters = [coordinator].compactMap { $0 } + reports.keys.sorted()
-        all = Self.merged(reporters.flatMap { reports[$0]?.problems ?? [] })
+        let cutOff = coordinator.map(nodes(missing:))?.filter { $0 != coordinator } ?? []
+        all = Self.merged(
+            reporters.flatMap { reporter in
+                (reports[reporter]?.problems ?? []).filter {
+                    !(cutOff.contains(reporter) && $0.type?.dependsOnReach == true)
+                }
+            })
+    }
+
+    /// The nodes that report that they cannot reach this one. A firewall may let their messages out, and none in.
+    func nodes(missing node: NodeID) -> [NodeID] {
+        reports.filter { $0.value.problems.contains { $0.type == .nodeUnreachable && $0.nodes == [node] } }.keys
+            .sorted()
     }
 
     /// Each problem once, with its first message and its earliest time.
@@ -59,20 +71,27 @@ extension Engine {
 
     package var isCoordinator: Bool { directoryReplica?.servingTerm != nil }
 
+    /// The coordinator, if this node reaches it and a majority of the directory's voters.
+    var coordinatorInReach: NodeID? {
+        guard let replica = directoryReplica, let leader = replica.raft.leader, isReachable(leader) else { return nil }
+        return 2 * lostVoters(of: replica).count < replica.raft.configuration.voters.count ? leader : nil
+    }
+
     /// Looks for problems, and sends them to the other nodes. To be called every second, within a turn.
     /// - Parameter others: what only the shell can see.
     package func findProblems(adding others: [Problem]) {
         let hadProblems = !problemList.own.isEmpty
         let status = clusterStatus(isForDiagnosis: true) ?? localStatus
         var found = status.diagnosis + diskProblems + formProblems + shardProblems + findArchiveProblems() + others
+        if isCoordinator { found += coordinatorProblems }
         if let recovery = recoveryProblem {
             // Their usual advice, to start the missing nodes, is wrong now.
-            for index in found.indices where [.noMajority, .noOwner, .nodeUnreachable].contains(found[index].type) {
+            for index in found.indices where found[index].type?.dependsOnReach == true {
                 found[index].advice = recovery.advice
             }
             found.append(recovery)
         }
-        problemList.update(found, on: node, coordinator: directoryReplica?.raft.leader, now: now, wall: time)
+        problemList.update(found, on: node, coordinator: coordinatorInReach, now: now, wall: time)
         guard hadProblems || !problemList.own.isEmpty else { return }
         for peer in peers.order { post(.problems(found: problemList.own), to: peer) }
     }
@@ -121,6 +140,20 @@ extension Engine {
         return ClusterStatus(
             cluster: cluster, coordinator: node, members: members.map { state(of: $0, owned: 0, replicas: 0) },
             shards: ownerless, programs: runningKinds(members.map(\.id)))
+    }
+
+    private var coordinatorProblems: [Problem] {
+        let deaf = problemList.nodes(missing: node).filter(isReachable).map {
+            Problem(
+                .nodeUnreachable, nodes: [$0], "node \($0) gets no messages from node \(node), although it can send")
+        }
+        let shared = (directory?.sharedHosts ?? []).map { host in
+            Problem(
+                .sharedHost, nodes: host.nodes,
+                "\(Problem.list(nodes: host.nodes)) run on \(host.name), whose loss would take the majority of "
+                    + Problem.list(host.groups))
+        }
+        return deaf + shared
     }
 
     var diskProblems: [Problem] {

@@ -68,6 +68,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case walHeld = "wal-held"
     case certificateExpiring = "certificate-expiring"
     case clocksApart = "clocks-apart"
+    case sharedHost = "shared-host"
     case versionsDiffer = "versions-differ"
     case formsDiffer = "forms-differ"
     case quarantine
@@ -87,11 +88,14 @@ package enum ProblemType: String, CaseIterable, Sendable {
         .contains(self)
     }
 
+    /// Whether a node that is cut off finds it, and blames the others, although they serve.
+    package var dependsOnReach: Bool { [.noMajority, .noOwner, .nodeUnreachable].contains(self) }
+
     /// How long it must last to be shown, as elections, restarts and bursts cause some for a moment.
     package var patience: Span {
         switch self {
         case .recoveryUnfinished, .noMajority, .nodeUnreachable, .clocksApart: .seconds(3)
-        case .noOwner, .kindUnserved, .replicaBehind: .seconds(5)
+        case .noOwner, .kindUnserved, .replicaBehind, .sharedHost: .seconds(5)
         default: .zero
         }
     }
@@ -121,8 +125,9 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .noMajority:
             (
                 "shards have no majority and refuse requests",
-                "If the nodes are restarting, wait. Otherwise start them, or repair the network. If they are lost "
-                    + "for good, run `holdfast cluster recover`."
+                "If the nodes are restarting, wait. Otherwise ask them for their status: if they serve, the node that "
+                    + "reports this is cut off. Start them, or repair the network. If they are lost for good, run "
+                    + "`holdfast cluster recover`."
             )
         case .noOwner:
             (
@@ -188,6 +193,12 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "clocks are more than a second apart",
                 "Synchronize them with NTP: timers, certificates and event times depend on them."
+            )
+        case .sharedHost:
+            (
+                "replicas of a shard share a host, whose loss would stop the shard",
+                "Run nodes on at least three hosts, and give the nodes of each host the same `--zone`. The cluster then "
+                    + "moves the replicas apart."
             )
         case .versionsDiffer:
             (

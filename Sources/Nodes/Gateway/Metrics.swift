@@ -230,6 +230,12 @@ package struct Metric: Sendable {
         Metric(
             "holdfast_peers_connected", .gauge, "Other nodes connected."
         ) { $0.node?.engine.peersConnected },
+        Metric("holdfast_coordinator", .gauge, "The coordinator's node number; 0 if this node reaches none.") {
+            $0.node.map { $0.engine.coordinator?.rawValue ?? 0 }
+        },
+        Metric("holdfast_starts_total", .counter, "Starts of a process on this node's journal.") {
+            $0.node?.engine.starts
+        },
         Metric(
             "holdfast_disk_impaired", .gauge, "1 while the disk is full or stalled."
         ) { ($0.node?.engine.isDiskImpaired).map { $0 ? 1 : 0 } },

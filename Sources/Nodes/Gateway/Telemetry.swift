@@ -68,9 +68,11 @@ package final class TelemetryRegistry: MetricsFactory, Sendable {
         }
     }
 
-    /// Writes every instrument, in the order of names and dimensions.
+    /// Writes every instrument, in the order of names and dimensions. Leaves out names that the node has written, such
+    /// as `process_resident_memory_bytes`.
     package func write(to exposition: inout Exposition) {
         for (name, family) in state.withLock({ $0 }).sorted(by: { $0.key < $1.key }) {
+            guard !exposition.names.contains(name) else { continue }
             exposition.family(name, family.kind, "From the application.")
             for (_, instrument) in family.instruments.sorted(by: { $0.key < $1.key }) {
                 instrument.write(name, family.kind, to: &exposition)
@@ -175,11 +177,14 @@ package struct Exposition {
     package typealias Labels = [(name: String, value: String)]
 
     package private(set) var text = ""
+    /// Of the families so far.
+    private(set) var names: Set<String> = []
 
     package init() {}
 
     /// Begins a family of samples. Use each name once, as a scraper refuses duplicates.
     package mutating func family(_ name: String, _ kind: Kind, _ help: String) {
+        names.insert(name)
         text += "# HELP \(name) \(Self.escaped(help, quotes: false))\n# TYPE \(name) \(kind.rawValue)\n"
     }
 

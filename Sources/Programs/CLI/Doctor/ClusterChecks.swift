@@ -84,7 +84,7 @@ extension Finding {
         let check: Check =
             switch problem.type {
             case .nodeUnreachable: .members
-            case .recoveryUnfinished, .noMajority, .noOwner, .replicaBehind: .shards
+            case .recoveryUnfinished, .noMajority, .noOwner, .replicaBehind, .sharedHost: .shards
             case .diskFull, .diskStalled, .diskLow, .walHeld: .disks
             case .openFiles: .openFiles
             case .certificateExpiring: .certificates

@@ -19,11 +19,10 @@ struct Alert {
     static let all: [Alert] =
         ProblemType.allCases.map(Alert.init) + [
             Alert(
-                name: "HoldfastDown", severity: "critical", delay: "1m",
-                expression: #"max by (\#(cluster)) (up{job=~".*holdfast.*"}) == 0 or absent(up{job=~".*holdfast.*"})"#,
+                name: "HoldfastDown", severity: "critical", delay: "1m", expression: down,
                 summary: "Prometheus can scrape no node",
                 advice: "Start the nodes. If they run, check the token and CA of the scrape job, whose name must "
-                    + "contain `holdfast`."),
+                    + "contain `holdfast`. If the cluster is gone for good, silence the alert for a day."),
             Alert(
                 name: "HoldfastRequestsFailing", severity: "critical", delay: "5m",
                 expression: #"sum by (\#(cluster)) (rate(holdfast_requests_failed_total{outcome!="invalid"}[2m])) > 0"#,
@@ -36,13 +35,42 @@ struct Alert {
                 advice: ProblemType.certificateExpiring.advice),
             Alert(
                 name: "HoldfastDiskFilling", severity: "warning", delay: "30m",
-                expression: "predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0",
+                expression: "predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes",
                 summary: "at this rate a disk is full within a day", advice: ProblemType.diskLow.advice),
+            Alert(
+                name: "HoldfastNodeNotScraped", severity: "warning", delay: "2m", expression: notScraped,
+                summary: "Prometheus cannot scrape a node that the others reach, and misses its disk and certificate",
+                advice: "Read the target's error in Prometheus. Check the node's HTTP port, tokens and certificate."),
+            Alert(
+                name: "HoldfastNodeFlapping", severity: "warning", delay: "15s", expression: flapping,
+                summary: "a node has restarted three times, or was unreachable four times, within 30 minutes",
+                advice: "Read the node's log, and check its memory and network. Stop no other node meanwhile."),
             Alert(
                 name: "HoldfastRulesMismatch", severity: "warning", delay: "30m", expression: mismatch,
                 summary: "these rules are for another version than a node runs, and may miss problems",
                 advice: "Finish the upgrade, and load the rules that `holdfast manual alert-rules` prints."),
         ]
+
+    /// A job is a cluster's if it had nodes within a day. One that had none is judged by its name, unless it has answered
+    /// as another program, such as `holdfast-worker`.
+    private static var down: String {
+        let (named, seen) = (#"up{job=~".*holdfast.*"}"#, "last_over_time(holdfast_replicas[1d])")
+        return "(group by (\(cluster)) (\(seen)) unless on (\(cluster)) up == 1)"
+            + " or (max by (\(cluster)) (max_over_time(\(named)[1d])) == 0 and on (\(cluster)) \(named))"
+            + " or (absent(\(named)) unless on () \(seen))"
+    }
+
+    /// A node that is down is not connected either, and has an alert of its own.
+    private static var notScraped: String {
+        "up == 0 and on (\(cluster)) "
+            + "max by (\(cluster)) (holdfast_peers_connected) >= count by (\(cluster)) (holdfast_peers_connected)"
+    }
+
+    /// Each outage may be too short for `HoldfastNodeUnreachable`, but has another start time. A node that restarts
+    /// is also unreachable, which needs no second alert.
+    private static var flapping: String {
+        "changes(holdfast_starts_total[30m]) >= 3 or on (\(cluster)) changes((\(starts(of: .nodeUnreachable)))[30m:]) >= 3"
+    }
 
     /// Nodes whose types of problem are not exactly those of this program. Every release has `holdfast_replicas`.
     private static var mismatch: String {
@@ -70,13 +98,21 @@ struct Alert {
 }
 
 extension Alert {
-    /// Every node reports all problems, so one alert stands for them, and any one node is enough to raise it.
-    private init(_ type: ProblemType) {
-        func series(_ type: ProblemType) -> String {
-            #"holdfast_problem_start_time_seconds{problem="\#(type.rawValue)"}"#
+    /// One series for each problem of a type, however many nodes report it. What a node says about the reach of others
+    /// counts only if it has a coordinator, or if no node has: otherwise it is cut off itself.
+    private static func starts(of type: ProblemType) -> String {
+        var series = #"holdfast_problem_start_time_seconds{problem="\#(type.rawValue)"}"#
+        if type.dependsOnReach {
+            let connected = "holdfast_coordinator > 0"
+            series =
+                "(\(series) and on (\(cluster), instance) \(connected)) or (\(series) unless on (\(cluster)) \(connected))"
         }
-        var expression = "min by (\(Self.cluster), nodes, subject) (\(series(type)))"
-        if type == .nodeUnreachable { expression += " unless on (\(Self.cluster)) \(series(.noMajority))" }
+        return "min by (\(cluster), nodes, subject) (\(series))"
+    }
+
+    private init(_ type: ProblemType) {
+        var expression = Self.starts(of: type)
+        if type == .nodeUnreachable { expression += " unless on (\(Self.cluster)) \(Self.starts(of: .noMajority))" }
         self.init(
             name: "Holdfast" + type.rawValue.split(separator: "-").map(\.capitalized).joined(), problem: type,
             severity: type.isCritical ? "critical" : "warning",
