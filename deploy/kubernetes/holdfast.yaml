@@ -44,9 +44,13 @@ metadata:
 spec:
   serviceName: holdfast
   replicas: 3
-  # Starts all pods at once, as the first seed founds the cluster only when the others answer. Updates still go one by one.
+  # Starts all pods at once, as the first seed founds the cluster only when the others answer.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  # A change stops no pod: run deploy/kubernetes/roll-out after it. With Parallel, a RollingUpdate would stop a pod while
+  # another is down, as it ignores the disruption budget.
+  updateStrategy: {type: OnDelete}
+  # A program that fails soon after its start ends the rollout.
+  minReadySeconds: 10
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
     matchLabels: {app: holdfast}
@@ -54,7 +58,7 @@ spec:
     metadata:
       labels: {app: holdfast}
     spec:
-      # Handing over takes up to 3 s, and flushing less.
+      # preStop takes 5 s, handing over up to 3 s, and flushing less.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       # The variables of these services would begin with HOLDFAST_, as settings do.
@@ -100,11 +104,16 @@ spec:
             - --seed=holdfast-2.holdfast.$(NAMESPACE).svc:7400
             - --found
             - --heal
+            # As long as the startup probe waits.
+            - --join-timeout-seconds=600
             # Raise it with the memory request. The default follows a limit, or else the whole machine.
             - --entity-memory-bytes=67108864
           ports:
             - {name: cluster, containerPort: 7400}
             - {name: http, containerPort: 7480}
+          lifecycle:
+            # The node serves on until the Service has dropped its address.
+            preStop: {exec: {command: [sleep, "5"]}}
           startupProbe:
             httpGet: {path: /healthz, port: http, scheme: HTTPS}
             periodSeconds: 2
@@ -114,9 +123,11 @@ spec:
             httpGet: {path: /healthz, port: http, scheme: HTTPS}
             periodSeconds: 10
             failureThreshold: 6
+          # Fails until the node has caught up, so the disruption budget counts only nodes that can make up a majority.
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
+            timeoutSeconds: 3
             failureThreshold: 2
           resources:
             requests: {cpu: 250m, memory: 256Mi}

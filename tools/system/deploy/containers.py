@@ -17,6 +17,7 @@ import yaml
 WORK, DEBIAN, PROGRAM, APPLICATION = map(Path, sys.argv[1:])
 HOSTS = WORK / "hosts"
 MANIFEST = Path("deploy/kubernetes/holdfast.yaml")
+WAIT_FOR_PODS = "kubectl wait --for=jsonpath={.status.readyReplicas}=3 --timeout=10m statefulset/holdfast"
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
 CLONE_NEWNET = 0x40000000
 numbers = itertools.count(2)
@@ -158,6 +159,10 @@ class Pod(Container):
             [expand(word) for word in self.spec["args"]], f"{security['runAsUser']}:{security['runAsGroup']}",
             map("=".join, variables.items()), {each["mountPath"]: volumes[each["name"]] for each in self.spec["volumeMounts"]})
 
+    def stop(self):
+        self.execute(self.spec["lifecycle"]["preStop"]["exec"]["command"])
+        super().stop()
+
     def passes_probes(self):
         """As the kubelet does: by address, without a token, and accepting any certificate."""
         ports = {port["name"]: port["containerPort"] for port in self.spec["ports"]}
@@ -186,7 +191,7 @@ def perform(line):
             [stateful] = [each for each in yaml.safe_load_all(Path(file).read_text()) if each["kind"] == "StatefulSet"]
             for number in range(stateful["spec"]["replicas"]):
                 Pod(stateful, number)
-        case ["kubectl", "rollout", "status", "statefulset/holdfast"]:
+        case ["kubectl", "wait", "--for=jsonpath={.status.readyReplicas}=3", "--timeout=10m", "statefulset/holdfast"]:
             for pod in containers.values():
                 wait(f"{pod.host} is ready", pod.passes_probes)
         case ["holdfast", *_]:
@@ -210,15 +215,22 @@ def members(pod):
     return map(json.loads, pod.cli("cluster members --json").splitlines())
 
 
+def shards(pod):
+    return map(json.loads, pod.cli("cluster shards --json").splitlines())
+
+
 def wait_until_healed(pod):
     wait("the new pod is ready", pod.passes_probes)
+    assert all(len(each["voters"]) == 3 for each in shards(pod)), "the pod is ready before it has its replicas"
+    silent = {each["node"] for each in members(pod) if not each["reachable"]}
+    assert not any(silent & set(each["voters"]) for each in shards(pod)), "the pod is ready while the old member votes"
     wait("the old member is removed", lambda: sorted(each["status"] for each in members(pod)) == ["removed", "up", "up", "up"])
     pod.cli("cluster wait 3 --settled")
 
 
 def try_docker(compose):
     follow("Run a node")
-    node = Container("anybody", images["holdfast"], user="54321:0")
+    node = Container("anybody", images["holdfast"], user="1000:1000")
     node.cli("cluster wait 1 --settled")
     node.cli("counter increment alice")
     node.cli("cluster backup --to /data/backup")
@@ -269,7 +281,7 @@ def try_kubernetes():
         wait("the pod waits", lambda: "no seed has taken this node in" in pod.log.read_text())
         assert not pod.passes_probes()
     third.cli(f"cluster recover {' '.join(lost)} --yes")
-    perform("kubectl rollout status statefulset/holdfast")
+    perform(WAIT_FOR_PODS)
     first.cli("cluster wait 3 --settled")
     assert first.cli("counter increment alice") == "3"
     stop_all()
@@ -277,7 +289,7 @@ def try_kubernetes():
     print("== the manifest with the application's image")
     MANIFEST.write_text(MANIFEST.read_text().replace("image: holdfast:", "image: shop:"))
     perform(f"kubectl apply -f {MANIFEST}")
-    perform("kubectl rollout status statefulset/holdfast")
+    perform(WAIT_FOR_PODS)
     pod = containers["holdfast-1"]
     pod.cli("cluster wait 3 --settled")
     pod.lose_volume()
