@@ -10,9 +10,9 @@ FROM scratch AS release
 COPY --from=build /release /
 
 FROM debian:bookworm-slim
-# Group 0 may write too, as a container that is run with any other --user has that group.
+# Like /tmp, /data is open to every user, so that the container runs with any --user.
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates sqlite3 && rm -rf /var/lib/apt/lists/* && \
-    install -d -o 7400 -g 0 -m 0770 /data
+    install -d -o 7400 -g 0 -m 1777 /data
 COPY --from=release /usr /usr/local
 # glibc caches 7 freed blocks of each size per thread, but a node frees hundreds at once.
 ENV GLIBC_TUNABLES=glibc.malloc.tcache_count=2000
