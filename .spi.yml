@@ -1,4 +1,4 @@
 version: 1
 builder:
   configs:
-    - documentation_targets: [Holdfast, HoldfastCommands, HoldfastTesting, Entities, Node]
+    - documentation_targets: [Holdfast, HoldfastCommands, HoldfastTesting, HoldfastEntities, HoldfastNode]

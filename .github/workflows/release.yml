@@ -1,4 +1,5 @@
-# A tag such as v0.2.0 is built, tried in an empty Debian, and published. Not tried by our tests; the scripts that it calls are.
+# A tag such as v0.4.0, which `tools/release --cut` makes, is built, tried in an empty Debian, and published.
+# No test runs this file, only the scripts that it calls.
 name: release
 
 on:
@@ -13,17 +14,18 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: swift:6.3-bookworm
-      # The package is tried in namespaces of its own.
-      options: --privileged
-    timeout-minutes: 90
+      # The package is tried in namespaces of its own, on overlays, whose files cannot lie on the container's own overlay.
+      options: --privileged --init --tmpfs /tmp:exec,suid,dev
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-        # The upgrade is tried from an earlier release.
+        # The upgrade is tried from earlier releases.
         with: {fetch-depth: 0}
       - run: git config --global --add safe.directory "$PWD"
+      # Fails unless the tag is that of the program's version and of the changelog.
       - run: tools/release .build/published
       - run: tools/system/package .build/published
       - run: tools/lib/install gh
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "$GITHUB_REF_NAME" --notes-file CHANGELOG.md .build/published/*
+      - run: tools/release --notes | gh release create "$GITHUB_REF_NAME" --verify-tag --title "$GITHUB_REF_NAME" --notes-file - .build/published/*
         env:
           GH_TOKEN: ${{ github.token }}

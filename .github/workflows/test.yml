@@ -11,17 +11,23 @@ jobs:
     container:
       image: swift:6.3-bookworm
       # Some tests mount small disks, or run in network namespaces of their own.
-      options: --privileged
+      # Others wait for orphans to vanish, which takes a process 1 that reaps them.
+      options: --privileged --init
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
       # The archive drill gets SeaweedFS from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - run: .ci/run
 
+  # Has never been run: see docs/reference/systems.md.
   macos:
     runs-on: macos-15
+    env:
+      # The runner's default Xcode has Swift 6.1.
+      DEVELOPER_DIR: /Applications/Xcode_26.3.app/Contents/Developer
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
