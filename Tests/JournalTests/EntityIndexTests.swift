@@ -70,6 +70,34 @@ import Testing
         #expect(!plan.contains { $0.contains("SCAN") || $0.contains("TEMP") }, "\(plan)")
     }
 
+    /// Rows in any other order would be correct too, but be written to random pages.
+    @Test func `a run is returned in the order of the primary key`() throws {
+        var generator = RandomGenerator(seed: 1)
+        var run = SortedRun(101...3_100)
+        var rows: [(name: [UInt8], replica: Int64, position: Int64)] = []
+        for position in run.positions {
+            let start = [UInt8](repeating: 200, count: [0, 7, 15, 23].randomElement(using: &generator)!)
+            let end = (0..<Int.random(in: 0...2, using: &generator)).map { _ in
+                [UInt8.min, 1, 255].randomElement(using: &generator)!
+            }
+            let replica = Int64.random(in: 1...2, using: &generator)
+            (start + end).withUnsafeBytes { run.add(position, of: $0, in: replica) }
+            if position % 100 == 0 { run.endPiece() }
+            if position % 7 == 0 { run.remove(position) } else { rows.append((start + end, replica, position)) }
+        }
+        rows.sort {
+            $0.name != $1.name
+                ? $0.name.lexicographicallyPrecedes($1.name) : ($0.replica, $0.position) < ($1.replica, $1.position)
+        }
+        var (found, listed, longest): ([(name: [UInt8], replica: Int64, position: Int64)], [Int64], Int) = ([], [], 0)
+        while let (name, replica) = run.next(&listed) {
+            found += listed.map { (Array(run.names[name]), replica, $0) }
+            longest = max(longest, listed.count)
+        }
+        #expect(found.elementsEqual(rows, by: ==))
+        #expect(longest == Distances.countMax)
+    }
+
     @Test func `a file that release 0.3 may open has no index, and gets it later under full load`() throws {
         let log = try IndexedLog(isAllowed: false)
         for _ in 0..<20 { try log.append(names(20)) }

@@ -91,6 +91,7 @@ final class EntityIndexer {
             sorted.add(position, of: readRows.borrowed(2), in: readRows.integer(1))
             readThrough = position
         }
+        sorted.endPiece()
         readThrough = end
     }
 

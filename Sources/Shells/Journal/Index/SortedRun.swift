@@ -1,70 +1,71 @@
-import HoldfastPrimitives
-
-/// The rows of one run, grouped by entity. Takes them in the order of the file, and returns them in that of the index.
+/// The rows of one run. Takes them in the order of the file, and returns them in that of the index.
 ///
-/// Sorts with a heap, so that the work is spread over the calls and none takes long.
+/// Sorts them in pieces, which it merges while it returns them. So no call takes long, and each stays in the processor's
+/// cache.
 struct SortedRun {
     let positions: ClosedRange<Int64>
 
-    /// An entity's rows in one replica, as a list through `following`.
-    private struct Owner {
-        var name: Range<Int>
-        var replica: Int64
-        var first: Int32
-        var last: Int32
-    }
-
-    /// An element of the heap, with the first 16 bytes of the name, which decide most comparisons.
-    private struct Key {
+    private struct Row {
+        /// The first 16 bytes of the name, which decide most comparisons.
         var (high, low): (UInt64, UInt64)
-        var owner: Int
+        var replica: Int64
+        /// Where the name is in `names`.
+        var start: Int
+        var count: Int32
+        /// From the run's first position.
+        var offset: Int32
     }
 
-    private static let none: Int32 = -1
-
-    /// All names, one after the other.
+    /// The rows' names, each padded with zeros to whole words of 8 bytes, at least two.
     private(set) var names: [UInt8] = []
-    private var owners: [Owner] = []
-    private var heap: [Key] = []
-    /// A hash table of indexes into `owners`, at most half full.
-    private var slots: [Int32]
-    /// Random, so that no caller can choose ids that collide.
-    private let seed = UInt64.random(in: .min ... .max)
-    /// For each row, counted from the run's first: the next row of the same owner.
-    private var following: [Int32]
-    private var isRemoved: [Bool]
+    private var rows: [Row] = []
+    private var sortedCount = 0
+    /// What is left of each piece of `rows`, as a heap by their first rows.
+    private var pieces: [Range<Int>] = []
+    private var removed: Set<Int64> = []
 
     init(_ positions: ClosedRange<Int64>) {
         self.positions = positions
-        slots = Array(repeating: Self.none, count: 2 << (Int.bitWidth - (positions.count - 1).leadingZeroBitCount))
-        following = Array(repeating: Self.none, count: positions.count)
-        isRemoved = Array(repeating: false, count: positions.count)
+        rows.reserveCapacity(positions.count)
+        names.reserveCapacity(16 * positions.count)
     }
 
+    /// Adds a row to the current piece.
     /// - Parameter position: higher than those before.
     mutating func add(_ position: Int64, of name: UnsafeRawBufferPointer, in replica: Int64) {
-        let row = Int32(position - positions.lowerBound)
-        let hash = Checksum.xxh64(name, seed: seed &+ UInt64(bitPattern: replica))
-        var slot = Int(truncatingIfNeeded: hash) & (slots.count - 1)
-        while slots[slot] != Self.none {
-            let index = Int(slots[slot])
-            let owner = owners[index]
-            if owner.replica == replica, names.withUnsafeBytes({ $0[owner.name].elementsEqual(name) }) {
-                following[Int(owner.last)] = row
-                owners[index].last = row
-                return
-            }
-            slot = (slot + 1) & (slots.count - 1)
+        let start = names.count
+        names.append(contentsOf: repeatElement(0, count: max(16, (name.count + 7) & ~7)))
+        let (high, low) = names.withUnsafeMutableBytes { names in
+            UnsafeMutableRawBufferPointer(rebasing: names[start...]).copyMemory(from: name)
+            return (
+                Self.word(UnsafeRawBufferPointer(names), start), Self.word(UnsafeRawBufferPointer(names), start + 8)
+            )
         }
-        slots[slot] = Int32(owners.count)
-        owners.append(Owner(name: names.count..<names.count + name.count, replica: replica, first: row, last: row))
-        names.append(contentsOf: name)
-        push(Key(high: Self.word(of: name, at: 0), low: Self.word(of: name, at: 8), owner: owners.count - 1))
+        rows.append(
+            Row(
+                high: high, low: low, replica: replica, start: start, count: Int32(name.count),
+                offset: Int32(position - positions.lowerBound)))
+    }
+
+    /// Sorts the rows that were added since the last call.
+    mutating func endPiece() {
+        let piece = sortedCount..<rows.count
+        guard !piece.isEmpty else { return }
+        sortedCount = rows.count
+        names.withUnsafeBytes { names in
+            rows.withUnsafeMutableBufferPointer { rows in
+                var part = UnsafeMutableBufferPointer(rebasing: rows[piece])
+                part.sort { Self.precedes($0, $1, names) }
+            }
+            // A sorted array is a heap.
+            pieces.append(piece)
+            pieces.sort { Self.precedes(rows[$0.lowerBound], rows[$1.lowerBound], names) }
+        }
     }
 
     /// Leaves out a row that was deleted or overwritten after it was added.
     mutating func remove(_ position: Int64) {
-        if positions.contains(position) { isRemoved[Int(position - positions.lowerBound)] = true }
+        if positions.contains(position) { removed.insert(position) }
     }
 
     /// Takes the next row of the index; nil after the last. No more may be added then.
@@ -72,68 +73,69 @@ struct SortedRun {
     /// - Returns: where its entity is in `names`, and its replica.
     mutating func next(_ listed: inout [Int64]) -> (name: Range<Int>, replica: Int64)? {
         listed.removeAll(keepingCapacity: true)
-        while let index = heap.first?.owner {
-            var row = owners[index].first
-            while row != Self.none, listed.count < Distances.countMax {
-                if !isRemoved[Int(row)] { listed.append(positions.lowerBound + Int64(row)) }
-                row = following[Int(row)]
+        return names.withUnsafeBytes { names in
+            var first: Row?
+            while let piece = pieces.first, listed.count < Distances.countMax {
+                let row = rows[piece.lowerBound]
+                if let first, Self.compareOwners(first, row, names) != 0 { break }
+                let position = positions.lowerBound + Int64(row.offset)
+                if removed.isEmpty || !removed.contains(position) {
+                    listed.append(position)
+                    first = row
+                }
+                Self.advance(&pieces, rows, names)
             }
-            owners[index].first = row
-            if row == Self.none { pop() }
-            if !listed.isEmpty { return (owners[index].name, owners[index].replica) }
-        }
-        return nil
-    }
-
-    // MARK: The heap
-
-    private static func word(of name: UnsafeRawBufferPointer, at start: Int) -> UInt64 {
-        var word: UInt64 = 0
-        for offset in start..<start + 8 { word = word << 8 | UInt64(offset < name.count ? name[offset] : 0) }
-        return word
-    }
-
-    /// SQLite's order of the primary key: names as bytes, then replicas.
-    @inline(__always)
-    private func precedes(_ one: Key, _ other: Key) -> Bool {
-        if one.high != other.high { return one.high < other.high }
-        if one.low != other.low { return one.low < other.low }
-        return precedes(owners[one.owner], owners[other.owner])
-    }
-
-    private func precedes(_ one: Owner, _ other: Owner) -> Bool {
-        names.withUnsafeBytes { names in
-            for (left, right) in zip(one.name, other.name) where names[left] != names[right] {
-                return names[left] < names[right]
-            }
-            return (one.name.count, one.replica) < (other.name.count, other.replica)
+            return first.map { ($0.start..<$0.start + Int($0.count), $0.replica) }
         }
     }
 
-    private mutating func push(_ key: Key) {
-        heap.append(key)
-        raise(key, from: heap.count - 1)
-    }
-
-    /// Moves the gap to the bottom first, which halves the comparisons.
-    private mutating func pop() {
-        let last = heap.removeLast()
-        guard !heap.isEmpty else { return }
+    /// Drops the first row of the first piece, and restores the heap.
+    private static func advance(_ pieces: inout [Range<Int>], _ rows: [Row], _ names: UnsafeRawBufferPointer) {
+        var moved = pieces[0].dropFirst()
+        if moved.isEmpty { moved = pieces.removeLast() }
+        guard !pieces.isEmpty else { return }
         var (gap, child) = (0, 1)
-        while child < heap.count {
-            if child + 1 < heap.count, precedes(heap[child + 1], heap[child]) { child += 1 }
-            heap[gap] = heap[child]
+        while child < pieces.count {
+            if child + 1 < pieces.count,
+                precedes(rows[pieces[child + 1].lowerBound], rows[pieces[child].lowerBound], names)
+            {
+                child += 1
+            }
+            guard precedes(rows[pieces[child].lowerBound], rows[moved.lowerBound], names) else { break }
+            pieces[gap] = pieces[child]
             (gap, child) = (child, 2 * child + 1)
         }
-        raise(last, from: gap)
+        pieces[gap] = moved
     }
 
-    private mutating func raise(_ key: Key, from start: Int) {
-        var gap = start
-        while gap > 0, precedes(key, heap[(gap - 1) / 2]) {
-            heap[gap] = heap[(gap - 1) / 2]
-            gap = (gap - 1) / 2
+    // MARK: The order of the primary key: names as bytes, replicas, positions
+
+    @inline(__always)
+    private static func precedes(_ one: Row, _ other: Row, _ names: UnsafeRawBufferPointer) -> Bool {
+        if one.high != other.high { return one.high < other.high }
+        if one.low != other.low { return one.low < other.low }
+        let order = compareOwners(one, other, names)
+        return order != 0 ? order < 0 : one.offset < other.offset
+    }
+
+    /// Negative, zero or positive.
+    @inline(__always)
+    private static func compareOwners(_ one: Row, _ other: Row, _ names: UnsafeRawBufferPointer) -> Int {
+        if (one.high, one.low) != (other.high, other.low) {
+            return (one.high, one.low) < (other.high, other.low) ? -1 : 1
         }
-        heap[gap] = key
+        var offset = 16
+        while offset < min(one.count, other.count) {
+            let (left, right) = (word(names, one.start + offset), word(names, other.start + offset))
+            if left != right { return left < right ? -1 : 1 }
+            offset += 8
+        }
+        if one.count != other.count { return one.count < other.count ? -1 : 1 }
+        return one.replica == other.replica ? 0 : one.replica < other.replica ? -1 : 1
+    }
+
+    @inline(__always)
+    private static func word(_ names: UnsafeRawBufferPointer, _ offset: Int) -> UInt64 {
+        UInt64(bigEndian: names.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 }
