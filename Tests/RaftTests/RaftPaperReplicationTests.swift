@@ -114,6 +114,17 @@ import Testing
         #expect(follower.persisted().said == ["1 matching 3 term 1"])
     }
 
+    @Test("A follower keeps few entries in memory, but all that are not durable") func followerWindow() {
+        let follower = Subject(2, of: [1, 2, 3], term: 1)
+        follower.receive(.append(term: 1, log(Array(repeating: 1, count: 1_000)), commit: 1_000), from: 1)
+        func apply() { follower.does { raft, _ in raft.applied(through: LogIndex(1_000)) } }
+        apply()
+        #expect(follower.windowBase == .zero)
+        follower.persisted()
+        apply()
+        #expect((LogIndex(480)...LogIndex(700)).contains(follower.windowBase))
+    }
+
     @Test("A batch submitted before a cut proves nothing about what replaced it") func lateBatch() {
         let follower = Subject(2, of: [1, 2, 3], terms: [1], term: 1)
         let first = log([1, 2, 2])

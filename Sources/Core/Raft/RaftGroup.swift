@@ -312,8 +312,8 @@ public struct RaftSettings: Hashable, Sendable {
     public var inFlightBytesMax = 8 << 20
     /// Append messages sent to one follower and not yet acknowledged.
     public var inFlightMessagesMax = 64
-    /// Payload bytes of entries that each group keeps in memory for followers that are a little behind. Entries that
-    /// are not yet applied or durable are always kept.
+    /// Payload bytes of entries that a leader keeps in memory for followers that are a little behind; other members
+    /// keep at most 32 KiB. Entries that are not yet applied or durable are always kept.
     public var windowBytesMax = 1 << 20
     /// Payload bytes of proposals that are not committed yet; beyond it `propose` returns `.overloaded`.
     public var uncommittedBytesMax = 16 << 20

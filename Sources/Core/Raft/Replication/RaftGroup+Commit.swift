@@ -101,7 +101,8 @@ extension RaftGroup {
         trimWindow(keepingNothing: isQuiescent)
     }
 
-    /// A leader keeps what a peer lacks, within `windowBytesMax`; the journal has the rest.
+    /// A leader keeps what a peer lacks, within `windowBytesMax`; the journal has the rest. A follower needs old
+    /// entries only if it is elected. It keeps few, as freeing them after they have left the processor's cache is slow.
     mutating func trimWindow(keepingNothing: Bool = false) {
         let limit = min(applied, durability.index)
         var unneeded = LogIndex.zero
@@ -112,7 +113,8 @@ extension RaftGroup {
             for slot in peers.indices { unneeded = min(unneeded, peers[slot].match) }
         }
         let base = log.base.index
-        log.trim(through: limit, unneeded: unneeded, bytesMax: settings.windowBytesMax)
+        let bytesMax = role == .leader ? settings.windowBytesMax : min(settings.windowBytesMax, 32 << 10)
+        log.trim(through: limit, unneeded: unneeded, bytesMax: bytesMax)
         if keepingNothing { log.release() }
         if log.base.index > base { configurations.trim(through: log.base.index) }
     }
