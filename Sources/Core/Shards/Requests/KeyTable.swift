@@ -23,17 +23,24 @@ struct KeyTable: Sendable {
     private(set) var chosenWindow: Span?
 
     private let settings: ShardSettings
-    /// Nil if the shard was restored without one: then only the journal knows which keys are new.
-    private var index: KeyIndex?
-    private var known: [Key: Known] = [:]
-    /// Known keys that may be dropped, oldest first, perhaps with some that no longer qualify.
-    private var droppable: Deque<Key> = []
+    private var index: KeyIndex
+    /// False if the shard was restored without an index: then only the journal knows which keys are new.
+    private let isIndexComplete: Bool
+    /// Rows in the order of the log, so that the index finds them: those that no checkpoint has, those of the one under
+    /// way, and the newest of the written ones.
     private var unsaved: [KeyRow] = []
     private var saving: [KeyRow] = []
+    private var saved: Deque<KeyRow> = []
+    /// The journal's answers for keys that have no such row.
+    private var answers: [Key: Lookup] = [:]
+    /// Their keys, oldest first, perhaps with some that have left.
+    private var answered: Deque<Key> = []
 
     struct Key: Hashable, Sendable {
         var entity: [UInt8]
         var key: [UInt8]
+
+        fileprivate var indexHash: UInt64 { KeyIndex.hash(entity: entity, key: key) }
 
         func hash(into hasher: inout Hasher) {
             entity.withUnsafeBytes { hasher.combine(bytes: $0) }
@@ -49,14 +56,8 @@ struct KeyTable: Sendable {
         var newest: Int64
     }
 
-    private struct Known {
-        /// Nil if the journal has no such key.
-        var reply: StoredReply?
-        var isSaved: Bool
-    }
-
     /// Keys in memory, including those that the journal does not have.
-    var residentCount: Int { known.count }
+    var residentCount: Int { unsaved.count + saving.count + saved.count + answers.count }
 
     enum Lookup {
         case recorded(StoredReply)
@@ -71,7 +72,8 @@ struct KeyTable: Sendable {
         (buckets, newest, hasAge) = (Deque(meta.buckets), meta.newestKey, meta.age != nil)
         chosenWindow = meta.keyWindow
         count = meta.buckets.reduce(0) { $0 + $1.count }
-        self.index = count == 0 ? KeyIndex(forgottenThrough: forgottenThrough) : index
+        isIndexComplete = count == 0 || index != nil
+        self.index = (count == 0 ? nil : index) ?? KeyIndex(forgottenThrough: forgottenThrough)
     }
 
     /// How long each key is remembered at least.
@@ -86,26 +88,38 @@ struct KeyTable: Sendable {
     /// The entries that may have recorded the key, beside those that the journal finds by itself; nil for any.
     @inline(__always)
     func candidates(for key: Key) -> [LogIndex]? {
-        index?.candidates(for: KeyIndex.hash(entity: key.entity, key: key.key))
+        isIndexComplete ? index.candidates(for: key.indexHash) : nil
     }
 
-    func lookup(_ key: Key) -> Lookup {
-        if let known = known[key] {
-            guard let reply = known.reply, reply.index > forgottenThrough else { return .absent }
-            return .recorded(reply)
+    /// `mutating`, so that the call does not copy the table.
+    mutating func lookup(_ key: Key) -> Lookup {
+        let candidates = index.candidates(for: key.indexHash)
+        if candidates.isEmpty, isIndexComplete, index.unlistedThrough <= forgottenThrough { return .absent }
+        if let reply = reply(to: key, among: candidates) { return .recorded(reply) }
+        if let answer = answers[key] {
+            guard case .recorded(let reply) = answer, reply.index > forgottenThrough else { return .absent }
+            return answer
         }
         // The oldest keys are forgotten first, so unsaved ones are the last: if no others are remembered, the journal
         // has none.
-        if count <= unsaved.count + saving.count { return .absent }
-        guard index?.unlistedThrough ?? .zero <= forgottenThrough else { return .unknown }
-        return candidates(for: key)?.isEmpty == true ? .absent : .unknown
+        return count <= unsaved.count + saving.count ? .absent : .unknown
+    }
+
+    /// From the key's newest row in memory.
+    private func reply(to key: Key, among entries: [LogIndex]) -> StoredReply? {
+        for entry in entries.reversed() {
+            guard let row = unsaved.row(at: entry) ?? saving.row(at: entry) ?? saved.row(at: entry) else { continue }
+            if row.key == key.key, row.entity == key.entity { return row.reply }
+        }
+        return nil
     }
 
     /// Records the reply to the command under `key`, committed at `reply.index`.
     mutating func record(_ key: Key, _ reply: StoredReply, recordedAt: WallTime) {
-        known[key] = Known(reply: reply, isSaved: false)
+        // An older answer would count again once the row has left memory.
+        if !answers.isEmpty { answers[key] = nil }
         unsaved.append(KeyRow(entity: key.entity, key: key.key, recordedAt: recordedAt, reply: reply))
-        index?.insert(KeyIndex.hash(entity: key.entity, key: key.key), at: reply.index)
+        index.insert(key.indexHash, at: reply.index)
         countKey(at: reply.index, recordedAt: recordedAt)
     }
 
@@ -124,7 +138,8 @@ struct KeyTable: Sendable {
     /// Forgets the keys of entities that `isErased` names. They are still counted, as the count decides when keys are
     /// forgotten.
     mutating func erase(where isErased: ([UInt8]) -> Bool) {
-        for key in known.keys where isErased(key.entity) { known[key] = nil }
+        for key in answers.keys where isErased(key.entity) { answers[key] = nil }
+        saved.removeAll { isErased($0.entity) }
         unsaved.removeAll { isErased($0.entity) }
         saving.removeAll { isErased($0.entity) }
     }
@@ -148,7 +163,7 @@ struct KeyTable: Sendable {
             count -= first.count
             forgottenThrough = first.through
         }
-        index?.forget(through: forgottenThrough, remaining: count)
+        index.forget(through: forgottenThrough, remaining: count)
     }
 
     private func isForgettable(_ bucket: Bucket, at time: Int64) -> Bool {
@@ -169,17 +184,17 @@ struct KeyTable: Sendable {
 
     /// The journal's answer: its row for `key`, or that it has none.
     mutating func loaded(_ key: Key, _ reply: StoredReply?) {
-        guard known[key] == nil else { return }
-        cache(key, reply)
+        // The key may have been recorded while the journal was read.
+        guard answers[key] == nil, self.reply(to: key, among: index.candidates(for: key.indexHash)) == nil else {
+            return
+        }
+        if saved.count + answered.count >= cacheMax, saved.popFirst() == nil { answers[answered.removeFirst()] = nil }
+        answers[key] = reply.map(Lookup.recorded) ?? .absent
+        answered.append(key)
     }
 
-    private mutating func cache(_ key: Key, _ reply: StoredReply?) {
-        while droppable.count >= max(1, settings.cachedKeysMax), let oldest = droppable.popFirst() {
-            if known[oldest]?.isSaved == true { known[oldest] = nil }
-        }
-        known[key] = Known(reply: reply, isSaved: true)
-        droppable.append(key)
-    }
+    /// For `saved` and `answered` together.
+    private var cacheMax: Int { max(1, settings.cachedKeysMax) }
 }
 
 extension KeyTable {
@@ -192,11 +207,21 @@ extension KeyTable {
 
     /// The rows from the last `takeChanges` are in the journal.
     mutating func changesWritten() {
-        for row in saving {
-            let key = Key(entity: row.entity, key: row.key)
-            // It was recorded again since, and the newer row is not saved yet.
-            if let known = known[key], known.reply?.index == row.reply.index { cache(key, known.reply) }
-        }
+        saved += saving.suffix(cacheMax)
+        while saved.count + answered.count > cacheMax, let oldest = answered.popFirst() { answers[oldest] = nil }
+        saved.removeFirst(max(0, saved.count - cacheMax))
         saving.removeAll()
+    }
+}
+
+extension RandomAccessCollection<KeyRow> where Index == Int {
+    /// A binary search among rows in the order of the log.
+    fileprivate func row(at entry: LogIndex) -> KeyRow? {
+        var (low, high) = (startIndex, endIndex)
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle].reply.index < entry { low = middle + 1 } else { high = middle }
+        }
+        return low < endIndex && self[low].reply.index == entry ? self[low] : nil
     }
 }
