@@ -73,7 +73,7 @@ extension ShardMachine {
             let known = entities.position(of: command.entity)
             try check(command, isKnown: known != nil)
             let fingerprint = CommandFingerprint(command)
-            try checkWork(of: command)
+            if let id = command.work { try checkWork(id) }
             let earlier = try earlierAttempt(of: command, fingerprint, floor: floor)
             if case .answered(let submission) = earlier { return submission }
             try checkAvailability(of: command.entity)

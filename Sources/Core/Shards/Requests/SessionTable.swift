@@ -196,13 +196,13 @@ extension SessionTable.Session {
         lastIndex = reply.index
         if acknowledgedBelow > self.acknowledgedBelow {
             self.acknowledgedBelow = acknowledgedBelow
-            var count = 0
-            for kept in replies {
-                guard kept.number < acknowledgedBelow else { break }
+            while let kept = replies.popFirst() {
+                guard kept.number < acknowledgedBelow else {
+                    replies.prepend(kept)
+                    break
+                }
                 bytes -= SessionTable.size(of: kept.reply)
-                count += 1
             }
-            replies.removeFirst(count)
         }
         guard number >= self.acknowledgedBelow else { return bytes - before }
         if number > highestNumber {

@@ -144,9 +144,8 @@ extension ShardMachine {
     // MARK: Deciding
 
     /// A command that is part of the shard's work is decided only once while its entry is in the log.
-    @inline(__always)
-    func checkWork(of command: CommandRequest) throws(Failure) {
-        guard let id = command.work else { return }
+    @inline(never)
+    mutating func checkWork(_ id: UInt64) throws(Failure) {
         guard let item = work[id], !completing.contains(id), !isChanging(item) else {
             throw Failure(.conflict, "work \(id) of the shard is completed")
         }
