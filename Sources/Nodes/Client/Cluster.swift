@@ -133,6 +133,16 @@ public final class Cluster: ClusterAccess {
         }
     }
 
+    /// The same without a task, whose suspension costs a third of a call. `completion` must not block, and may run
+    /// before this returns.
+    package func perform(_ request: Request, timeout: Duration, completion: @escaping @Sendable (Response) -> Void) {
+        guard tracer == nil, loop.inEventLoop, request.sizeProblem == nil else {
+            Task(executorPreference: executor) { completion(await self.perform(request, timeout: timeout)) }
+            return
+        }
+        core.value.calls.begin(request, timeout: timeout.span, completion: completion)
+    }
+
     /// Sends requests in their order, without waiting for each other, and returns their answers in that order.
     ///
     /// One entity's queries and commands with keys are decided in that order too, unless one has to be sent again.

@@ -86,7 +86,6 @@ private struct BenchLoad: Sendable {
     let reads: Int
     let requestTimeout: Duration
 
-    /// One task for each caller, with precomputed parts of requests.
     func run(progress showsProgress: Bool) async -> BenchResult {
         let clock = ContinuousClock()
         let tally = BenchTally()
@@ -95,48 +94,16 @@ private struct BenchLoad: Sendable {
         await withTaskGroup(of: Void.self) { group in
             if showsProgress { group.addTask { await report(tally, from: start, until: end) } }
             await withDiscardingTaskGroup { group in
+                let deadline = MonotonicClock().now + duration.span
                 for _ in 0..<callers {
-                    group.addTask(executorPreference: cluster.executor) { await call(tally, until: end) }
+                    group.addTask(executorPreference: cluster.executor) {
+                        await BenchCaller(self, tally, until: deadline).run()
+                    }
                 }
             }
             group.cancelAll()
         }
         return BenchResult(tally.collect().total, elapsed: clock.now - start)
-    }
-
-    private func call(_ tally: BenchTally, until end: ContinuousClock.Instant) async {
-        let clock = ContinuousClock()
-        // Cheaper than the system's generator, which calls the kernel each time.
-        var generator = RandomGenerator(seed: UInt64.random(in: .min ... .max))
-        let balance = Array("{}".utf8)
-        var began = clock.now
-        while began < end, let number = entities.next(&generator) {
-            let entity = entities.name(number)
-            let isRead = reads > 0 && Int.random(in: 0..<100, using: &generator) < reads
-            let request: Request =
-                isRead
-                ? .query(
-                    EntityQuery(
-                        kind: Counter.kind, entity: entity, name: "balance", payload: balance,
-                        consistency: .linearizable))
-                : .command(
-                    EntityCommand(
-                        kind: work.kind, entity: entity, name: work.name,
-                        payload: work.payload { entities.name(entities.other(than: number, &generator)) }, request: nil)
-                )
-            let response = await cluster.perform(request, timeout: requestTimeout)
-            let now = clock.now
-            switch response {
-            case .committed, .answered: tally.succeeded(isRead: isRead, after: now - began)
-            case .refused: tally.failed("refused")
-            case .failed(let failure):
-                tally.failed(failure.outcome == .unknown ? "outcome-unknown" : failure.failure.code.rawValue)
-                // A pause, so that a failing cluster is not flooded.
-                try? await clock.sleep(for: .milliseconds(10))
-            case .document: tally.failed("unreadable-reply")
-            }
-            began = clock.now
-        }
     }
 
     /// One line each second, with the number of answers and the slowest one.
@@ -153,6 +120,71 @@ private struct BenchLoad: Sendable {
             last = now
             second += 1
         }
+    }
+}
+
+/// Sends each request from the answer to the last one. A task would take processor time from nodes on the same machine.
+///
+/// `@unchecked Sendable`: it has one request under way, so one thread at a time uses it.
+private final class BenchCaller: @unchecked Sendable {
+    private let load: BenchLoad
+    private let tally: BenchTally
+    private let end: Instant
+    private let clock = MonotonicClock()
+    /// Cheaper than the system's generator, which calls the kernel each time.
+    private var generator = RandomGenerator(seed: UInt64.random(in: .min ... .max))
+    private var stopped: CheckedContinuation<Bool, Never>?
+    private static let noArguments = Array("{}".utf8)
+
+    init(_ load: BenchLoad, _ tally: BenchTally, until end: Instant) {
+        (self.load, self.tally, self.end) = (load, tally, end)
+    }
+
+    func run() async {
+        // A pause after each failure, so that a failing cluster is not flooded.
+        while await sendUntilFailure() { try? await Task.sleep(for: .milliseconds(10)) }
+    }
+
+    /// - Returns: false if the load has ended instead.
+    private func sendUntilFailure() async -> Bool {
+        await withCheckedContinuation { continuation in
+            stopped = continuation
+            send(at: clock.now)
+        }
+    }
+
+    private func send(at began: Instant) {
+        guard began < end, let number = load.entities.next(&generator) else { return stop(hasFailed: false) }
+        let isRead = load.reads > 0 && Int.random(in: 0..<100, using: &generator) < load.reads
+        load.cluster.perform(isRead ? read(number) : command(number), timeout: load.requestTimeout) { [self] response in
+            let now = clock.now
+            switch response {
+            case .committed, .answered: tally.succeeded(isRead: isRead, after: now - began)
+            case .refused: tally.failed("refused")
+            case .failed(let failure):
+                tally.failed(failure.outcome == .unknown ? "outcome-unknown" : failure.failure.code.rawValue)
+                return stop(hasFailed: true)
+            case .document: tally.failed("unreadable-reply")
+            }
+            send(at: now)
+        }
+    }
+
+    private func stop(hasFailed: Bool) { stopped.take()?.resume(returning: hasFailed) }
+
+    private func read(_ number: Int) -> Request {
+        .query(
+            EntityQuery(
+                kind: Counter.kind, entity: load.entities.name(number), name: "balance", payload: Self.noArguments,
+                consistency: .linearizable))
+    }
+
+    private func command(_ number: Int) -> Request {
+        let (work, entities) = (load.work, load.entities)
+        let payload = work.payload { entities.name(entities.other(than: number, &generator)) }
+        return .command(
+            EntityCommand(
+                kind: work.kind, entity: entities.name(number), name: work.name, payload: payload, request: nil))
     }
 }
 
@@ -239,8 +271,8 @@ private final class BenchTally: Sendable {
 
     private let state = Mutex((total: Counts(), recent: Counts()))
 
-    func succeeded(isRead: Bool, after duration: Duration) {
-        let nanoseconds = UInt64(max(0, duration.seconds) * 1e9)
+    func succeeded(isRead: Bool, after span: Span) {
+        let nanoseconds = UInt64(clamping: span.nanoseconds)
         state.withLock { state in
             if isRead { state.recent.reads += 1 }
             state.recent.latencies.record(nanoseconds)
