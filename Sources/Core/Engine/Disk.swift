@@ -1,18 +1,20 @@
+internal import DequeModule
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
 
-/// The journal's writes, one batch at a time, and the state of the disk under it.
+/// The journal's writes, and the state of the disk under it.
 ///
-/// What must not happen before a batch is durable waits in `AfterWrite` (hazard durable-first).
+/// Batches become durable in the order in which they were handed out, so a crash keeps the oldest ones. What must not
+/// happen before a batch is durable waits in `AfterWrite` (hazard durable-first).
 struct Disk {
     /// What the next batch will write, and what waits for it.
     var batch = WriteBatch()
     var after = AfterWrite()
-    /// What waits for the batch under way; nil if there is none.
-    private(set) var current: AfterWrite?
+    /// What waits for each of the batches under way, the oldest first.
+    private(set) var underWay: Deque<AfterWrite> = []
     private(set) var batchesDurable: UInt64 = 0
-    /// Since when that batch is being written.
+    /// Since when the oldest of them is being written.
     private(set) var writingSince: Instant?
     /// When commit indexes were last written.
     private var lastCommit: Instant
@@ -26,9 +28,9 @@ struct Disk {
 
     /// The node accepts no new commands and wants to lead nothing.
     var isImpaired: Bool { isFull || isStuck }
-    var isWriting: Bool { current != nil || !batch.isEmpty }
+    var isWriting: Bool { !underWay.isEmpty || !batch.isEmpty }
     /// Including those that are not durable yet.
-    var batchesGiven: UInt64 { batchesDurable + (current == nil ? 0 : 1) + (batch.isEmpty ? 0 : 1) }
+    var batchesGiven: UInt64 { batchesDurable + UInt64(underWay.count) + (batch.isEmpty ? 0 : 1) }
 
     /// Why new entries are refused while it is impaired.
     var failure: RequestFailure { isFull ? .diskFull : .diskStuck }
@@ -40,20 +42,22 @@ struct Disk {
         return true
     }
 
-    /// Begins to write the batch, unless one is under way or nothing is to be written.
-    mutating func begin(now: Instant) -> WriteBatch? {
-        guard current == nil, !batch.isEmpty else { return nil }
-        (current, writingSince) = (exchange(&after, with: AfterWrite()), now)
+    /// Hands out the batch, if there is something to write.
+    /// - Parameter earlyBytes: a smaller batch keeps growing while others are under way.
+    mutating func begin(now: Instant, earlyBytes: Int) -> WriteBatch? {
+        guard !batch.isEmpty, underWay.isEmpty || batch.payloadBytes >= earlyBytes else { return nil }
+        if underWay.isEmpty { writingSince = now }
+        underWay.append(exchange(&after, with: AfterWrite()))
         // The next batch will be of about the same size.
         let count = batch.operations.count
         after.points.reserveCapacity(count)
         return exchange(&batch, with: WriteBatch(reserving: count))
     }
 
-    /// The batch under way is durable. Returns what waited for it.
-    mutating func completed() -> AfterWrite {
-        guard let done = current.take() else { preconditionFailure("no batch is under way") }
-        writingSince = nil
+    /// The oldest batch under way is durable. Returns what waited for it.
+    mutating func completed(now: Instant) -> AfterWrite {
+        guard let done = underWay.popFirst() else { preconditionFailure("no batch is under way") }
+        writingSince = underWay.isEmpty ? nil : now
         batchesDurable += 1
         return done
     }
@@ -62,7 +66,8 @@ struct Disk {
     ///
     /// - Returns: false if it need not wait, because nothing is being written.
     mutating func onceDurable(_ add: (inout AfterWrite) -> Void) -> Bool {
-        if !batch.isEmpty { add(&after) } else if current != nil { add(&current!) } else { return false }
+        guard isWriting else { return false }
+        if batch.isEmpty { add(&underWay[underWay.count - 1]) } else { add(&after) }
         return true
     }
 

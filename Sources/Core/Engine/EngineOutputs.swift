@@ -6,7 +6,7 @@ public import HoldfastShards
 
 /// What one turn of the engine asks of its shells. Drained and reset by the shell after every `flush`.
 public struct EngineOutputs: Sendable {
-    /// Hand this to the journal; report with `persisted`. At most one is under way.
+    /// Hand this to the journal; report with `persisted`. Several may be under way: write and report them in order.
     public var batch: WriteBatch?
     /// One or a few frames for each peer, in order.
     public var frames: [PeerFrame] = []

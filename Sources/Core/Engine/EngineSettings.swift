@@ -31,6 +31,9 @@ public struct EngineSettings: Sendable {
     public var pauseLimit: Span = .milliseconds(300)
     /// If the disk takes longer than this for a batch, it is stuck: the node hands its groups over.
     public var diskPatience: Span = .seconds(1)
+    /// A batch with this many bytes of entries goes to the journal while others are under way, so that the journal need
+    /// not wait for the loop. A smaller one is not worth another flush yet.
+    package var earlyBatchBytes = 4 << 10
     /// How often a node with an impaired disk tries again to hand over, and for how long peers believe its report.
     public var impairmentInterval: Span = .milliseconds(500)
     /// A request without a leader, or whose entry has not committed, is answered after this long.

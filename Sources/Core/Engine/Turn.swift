@@ -129,9 +129,9 @@ extension Engine {
         if !mustWait { send(messages, of: group) }
     }
 
-    /// The current batch is durable: send what waited for it.
+    /// The oldest batch under way is durable: send what waited for it.
     public func persisted() {
-        let waiting = disk.completed()
+        let waiting = disk.completed(now: now)
         for span in waiting.spans { span.end(nil) }
         for item in waiting.messages { send(item.message, of: item.group, to: item.to) }
         for item in waiting.points {
@@ -175,7 +175,7 @@ extension Engine {
         gatherCommits()
         gatherLoads()
         gatherTrials()
-        if let batch = disk.begin(now: now) {
+        if let batch = disk.begin(now: now, earlyBytes: settings.earlyBatchBytes) {
             tally.batchOperations.record(Int64(batch.operations.count))
             outputs.batch = batch
         }
@@ -185,7 +185,7 @@ extension Engine {
     }
 
     /// Whether there is something to write while the disk is idle: a shell may then flush before its turn ends.
-    public var isDiskIdle: Bool { disk.current == nil && !due.steps.isEmpty }
+    public var isDiskIdle: Bool { disk.underWay.isEmpty && !due.steps.isEmpty }
 
     /// Whether a batch is under way or waiting: what a shutdown waits for.
     public var isWriting: Bool { disk.isWriting }

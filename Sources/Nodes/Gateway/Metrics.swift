@@ -178,7 +178,7 @@ package struct Metric: Sendable {
             "holdfast_commit_seconds", "From a command's arrival at its owner to its commit.",
             concern: "rising: compare `holdfast_journal_write_seconds`", per: 1e9
         ) { $0.engine.tally.commitLatency },
-        Metric("holdfast_batch_operations", "Operations per disk flush.", per: 1) {
+        Metric("holdfast_batch_operations", "Operations per batch for the journal.", per: 1) {
             $0.engine.tally.batchOperations
         },
         Metric("holdfast_replicas", .gauge, "Groups with a replica here, including the directory.") {

@@ -26,6 +26,8 @@ final class Writer: @unchecked Sendable {
     private var wipe = WipeState()
     /// Why batches wait: a full disk, or another process's lock.
     private var stall: JournalError?
+    /// Why batches were given up while closing. Later ones fail too, as they would follow a gap.
+    private var abandoned: JournalError?
     /// When a long read last kept the WAL from starting over; nil if no warning is active.
     private var longReadAt: Int64?
 
@@ -78,6 +80,7 @@ final class Writer: @unchecked Sendable {
     }
 
     private func write(_ batches: [WriteBatch]) throws(JournalError) {
+        if let abandoned { throw abandoned }
         while true {
             do throws(JournalError) {
                 try file.write(batches)
@@ -85,7 +88,10 @@ final class Writer: @unchecked Sendable {
             } catch {
                 guard error.isRetryable else { throw error }
                 setStall(error)
-                if isClosing.withLock({ $0 }) { throw error }
+                if isClosing.withLock({ $0 }) {
+                    abandoned = error
+                    throw error
+                }
                 sleepMilliseconds(Self.retryMilliseconds)
             }
         }

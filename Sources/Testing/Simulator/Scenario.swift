@@ -153,6 +153,8 @@ struct Scenario {
         settings.diskPatience = .milliseconds(300)
         settings.impairmentInterval = .milliseconds(200)
         settings.raft.inFlightMessagesMax = generator.pick([1, 64])
+        // Few batches of a short run would reach the default.
+        if settings.shard.cachedKeysMax == 1 { settings.earlyBatchBytes = 0 }
     }
 }
 

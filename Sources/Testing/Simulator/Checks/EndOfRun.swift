@@ -112,7 +112,7 @@ extension Simulation {
         isSettled && callers.allSatisfy { $0.operation == nil && $0.required.isEmpty } && straggler == nil
             && areReadersDone && isWrongStateCompared && recovery.named == nil && misplacement == nil
             && operatorTasks.open.isEmpty && unfinishedWork == nil && openRoutes.isEmpty
-            && hosts.allSatisfy { !$0.isRunning || $0.writing == nil }
+            && hosts.allSatisfy { !$0.isRunning || $0.writing.isEmpty }
     }
 
     /// A replica that has not applied everything that is committed.

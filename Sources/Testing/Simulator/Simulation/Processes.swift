@@ -14,8 +14,8 @@ final class SimulatedHost {
     var starts: UInt64 = 0
     /// Different for each process.
     var process: UniqueID
-    /// The batch that is being written.
-    var writing: WriteBatch?
+    /// The batches that are not durable yet, the oldest first.
+    var writing: [WriteBatch] = []
     /// The last entry of the directory's log when the process started.
     var directoryEnd: Entry?
     /// The nodes that the engine wants connections to.
@@ -125,7 +125,7 @@ extension Simulation {
         host.disk.identity.starts.begin(host.process)
         host.seen = []
         host.directoryEnd = host.disk.groups[.directory]?.entries.last
-        host.writing = nil
+        host.writing = []
         host.fullFloor = nil
         if load?.older != nil { host.runsOlderCode = isChaos && chance(1, of: 2) }
         hostOfNode[node] = host
@@ -180,15 +180,18 @@ extension Simulation {
     func crash(_ host: SimulatedHost, isNoticed: Bool, because reason: String) {
         guard host.isRunning else { return }
         log("node \(host.name) crashes: \(reason)")
-        if let batch = host.writing {
+        // The disk keeps the oldest batches, or none.
+        var isLosing = false
+        for batch in host.writing {
             if broken.contains(.reportBeforeFlush) {
                 tally.note(.lostWrite)
             } else if broken.contains(.keepTornBatch) {
                 // Any part of the batch may have been written.
                 for operation in batch.operations where chance(1, of: 2) { _ = host.disk.perform([operation]) }
-            } else if drawing(for: .lostWrite, { chance(1, of: 2) }) {
+            } else if !isLosing, drawing(for: .lostWrite, { chance(1, of: 2) }) {
                 perform(batch, on: host)
             } else {
+                isLosing = true
                 tally.note(.lostWrite)
                 if batch.hasPromises { tally.note(hazard: .durableFirst) }
             }
@@ -205,7 +208,7 @@ extension Simulation {
     private func stop(_ host: SimulatedHost, isNoticed: Bool) {
         host.lineage = host.engine?.lineage ?? host.lineage
         host.engine = nil
-        host.writing = nil
+        host.writing = []
         host.isPaused = false
         host.inbox = []
         host.peers = []

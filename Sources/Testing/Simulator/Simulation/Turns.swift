@@ -98,8 +98,7 @@ extension Simulation {
     }
 
     private func write(_ batch: WriteBatch, on host: SimulatedHost) {
-        guard host.writing == nil else { return fail("node \(host.name) has two batches under way") }
-        host.writing = batch
+        host.writing.append(batch)
         if broken.contains(.reportBeforeFlush) {
             // The write takes some time, and a crash in that time loses it.
             if host.flushed == nil { host.flushed = host.disk }
@@ -123,7 +122,13 @@ extension Simulation {
             default: break
             }
         }
-        after(max(diskDelay(), host.stuckUntil - now), in: host) { $0.written(batch, on: host) }
+        if host.writing.count == 1 { beginTransaction(on: host) }
+    }
+
+    /// The batches that wait share a transaction, as in the journal.
+    private func beginTransaction(on host: SimulatedHost) {
+        let count = host.writing.count
+        after(max(diskDelay(), host.stuckUntil - now), in: host) { $0.written(count, on: host) }
     }
 
     /// A node that knows that its disk is full must not decide commands.
@@ -144,24 +149,24 @@ extension Simulation {
         for (group, seen) in host.seen.enumerated() { host.fullFloor![GroupID(UInt32(group))] = seen.lastIndex }
     }
 
-    private func written(_ batch: WriteBatch, on host: SimulatedHost) {
+    private func written(_ count: Int, on host: SimulatedHost) {
         if host.nextWriteFails {
             host.nextWriteFails = false
-            if broken.contains(.goOnAfterWriteError) {
-                // The kernel has marked the pages as clean: they can be read until a power cut loses them.
-                if host.flushed == nil { host.flushed = host.disk }
-                host.writing = nil
-                perform(batch, on: host)
-                return turn(host) { $0.persisted() }
+            guard broken.contains(.goOnAfterWriteError) else {
+                tally.note(.writeError)
+                tally.note(hazard: .flushError)
+                // The process ends, as the contents of the disk are unknown. The crash chooses them.
+                crash(host, isNoticed: true, because: "its disk failed")
+                return restart(host, after: drawing(for: .writeError) { span(50, 800) })
             }
-            tally.note(.writeError)
-            tally.note(hazard: .flushError)
-            // The process ends, as the contents of the disk are unknown. The crash chooses them.
-            crash(host, isNoticed: true, because: "its disk failed")
-            return restart(host, after: drawing(for: .writeError) { span(50, 800) })
+            // The kernel has marked the pages as clean: they can be read until a power cut loses them.
+            if host.flushed == nil { host.flushed = host.disk }
         }
-        host.writing = nil
-        if !broken.contains(.reportBeforeFlush) { perform(batch, on: host) }
+        if !broken.contains(.reportBeforeFlush) { for batch in host.writing[..<count] { perform(batch, on: host) } }
+        host.writing.removeFirst(count)
+        if !host.writing.isEmpty { beginTransaction(on: host) }
+        // The engine learns of each in a turn of its own, so the disk can be several batches ahead of it.
+        for _ in 1..<count { after(span(0, 2), in: host) { $0.turn(host) { $0.persisted() } } }
         turn(host) { $0.persisted() }
     }
 
