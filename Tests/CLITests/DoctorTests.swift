@@ -1,3 +1,4 @@
+import HoldfastClient
 import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
@@ -32,6 +33,24 @@ import Testing
         let findings = MachineChecks(sqlite: "3.46.1", openFiles: 1 << 20).findings
         #expect(problems(findings).isEmpty)
         #expect(text(findings).contains("WAL-reset"))
+    }
+
+    @Test func `the doctor says what an old SQLite cannot do`() {
+        #expect(text(MachineChecks(sqlite: "3.37.2", openFiles: .max).findings).contains("older than 3.38"))
+        #expect(!text(MachineChecks(sqlite: "3.38.0", openFiles: .max).findings).contains("older than"))
+    }
+
+    @Test func `the doctor says which time zone rules are in use`() {
+        var survey = ZoneDatabase(folder: "/nowhere").survey()
+        survey.builtInVersion = "2025b"
+        func line() -> String { Finding(timeZones: survey).line(hasColor: false) }
+        #expect(line().hasPrefix("note") && line().contains("the program's own rules (2025b), as /nowhere has none"))
+        (survey.usable, survey.version) = (400, "2026c")
+        #expect(line().hasPrefix("ok") && line().hasSuffix("the rules in /nowhere (2026c)"))
+        survey.version = "2024a"
+        #expect(line().hasPrefix("note") && line().contains("older than the program's own rules (2025b)"))
+        survey.flaws = ["Europe/Berlin": "it ends too early", "Europe/Rome": "it ends too early"]
+        #expect(line().hasPrefix("problem") && line().contains("Berlin cannot be used: it ends too early"))
     }
 
     @Test func `a low limit of open files is a problem`() {

@@ -20,14 +20,16 @@ extension Moment {
     /// guard let today = context.now.day(in: "Asia/Tokyo") else { throw .unknownZone }
     /// ```
     /// Call it in a command and put the result into the event. Do not call it in `apply`: the rules of time zones
-    /// differ between builds of a program, so replicas could reach different states.
+    /// differ between machines, so replicas could reach different states.
     /// - Parameter zone: as the tz database names it: `UTC`, `Europe/Berlin`.
     /// - Returns: nil if there is no such zone, or if the year is not between 0 and 9999.
     @_disfavoredOverload
     public func day(in zone: String) -> String? {
         let seconds = CalendarTime.floored(milliseconds, by: 1_000).quotient
-        guard CalendarTime.plainSeconds.contains(seconds), let zone = TimeZone(identifier: zone) else { return nil }
-        let local = seconds + Int64(zone.secondsFromGMT(for: Date(timeIntervalSince1970: TimeInterval(seconds))))
+        guard CalendarTime.plainSeconds.contains(seconds), let offset = ZoneDatabase.machine.offset(of: zone) else {
+            return nil
+        }
+        let local = seconds + offset(seconds)
         guard CalendarTime.plainSeconds.contains(local) else { return nil }
         return String(CalendarTime(seconds: local, fraction: []).description.prefix { $0 != "T" })
     }

@@ -1,4 +1,5 @@
 internal import Foundation
+internal import HoldfastClient
 public import HoldfastEngine
 package import HoldfastEntities
 public import Logging
@@ -54,12 +55,8 @@ public struct NodeConfiguration: Sendable {
     }
 }
 
-/// Foundation includes the tz database, so the machine needs none.
 extension TimeZones: TimeZoneRules {
-    package static func offset(of zone: String) -> ((_ time: Int64) -> Int64)? {
-        guard let zone = TimeZone(identifier: zone) else { return nil }
-        return { Int64(zone.secondsFromGMT(for: Date(timeIntervalSince1970: TimeInterval($0)))) }
-    }
+    package static func offset(of zone: String) -> ((_ time: Int64) -> Int64)? { ZoneDatabase.machine.offset(of: zone) }
 }
 
 /// Reads the system's random numbers 32 at a time, which saves system calls for each command. Used by one thread.
@@ -75,8 +72,13 @@ final class EntropyPool {
 
     private func refill() {
         used = 0
-        // `getentropy` returns at most 256 bytes. It fails only on systems without a random generator.
-        let result = numbers.withUnsafeMutableBytes { getentropy($0.baseAddress!, $0.count) }
-        if result != 0 { for position in numbers.indices { numbers[position] = .random(in: .min ... .max) } }
+        #if canImport(Darwin)
+            // Darwin's module lacks `getentropy`.
+            numbers.withUnsafeMutableBytes { arc4random_buf($0.baseAddress!, $0.count) }
+        #else
+            // `getentropy` returns at most 256 bytes. It fails only on systems without a random generator.
+            let result = numbers.withUnsafeMutableBytes { getentropy($0.baseAddress!, $0.count) }
+            if result != 0 { for position in numbers.indices { numbers[position] = .random(in: .min ... .max) } }
+        #endif
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastClient
 import HoldfastGateway
 import HoldfastJournal
 import HoldfastNode
@@ -46,6 +47,7 @@ struct DoctorCommand: AsyncParsableCommand {
             if !output.json { StandardOutput.flush() }
         }
         add(MachineChecks.read().findings)
+        add([Finding(timeZones: ZoneDatabase.machine.survey())])
         let configuration = await ConfigurationChecks.read(
             file: config, data: data, environment: ProcessInfo.processInfo.environment)
         add(configuration.findings)
@@ -88,6 +90,8 @@ struct Finding: Encodable, Hashable {
     enum Check: String, Encodable, CaseIterable {
         case sqlite
         case openFiles = "open-files"
+        case timeZones = "time-zones"
+        case system
         case configuration, certificates, folder, journal
         case fileSystem = "file-system"
         case space, flushes, cluster, members, shards, clocks, disks, versions, kinds, outbox, timers, effects, readers
@@ -140,11 +144,25 @@ struct MachineChecks {
         return MachineChecks(sqlite: JournalFile.sqliteVersion, openFiles: result == 0 ? UInt64(limit.rlim_cur) : .max)
     }
 
-    var findings: [Finding] { [sqliteFinding, openFilesFinding] }
+    var findings: [Finding] { [sqliteFinding, openFilesFinding] + systemFindings }
+
+    private var systemFindings: [Finding] {
+        #if canImport(Darwin)
+            let message = "the SQLite of macOS may not flush the drive, so a power cut can lose answered commands"
+            return [.ok(.system, message, "Use macOS for development only.")]
+        #else
+            return []
+        #endif
+    }
 
     // MARK: SQLite
 
     private var sqliteFinding: Finding {
+        if Self.parts(of: sqlite).lexicographicallyPrecedes([3, 38]) {
+            return .ok(
+                .sqlite, "SQLite \(sqlite) is older than 3.38, so select, where, order-by and aggregates fail",
+                "Install a newer one, or use the released program, which has its own.")
+        }
         guard Self.hasWALResetBug(sqlite) else {
             return .ok(.sqlite, "SQLite \(sqlite) has no known bug that affects journals")
         }
@@ -156,13 +174,15 @@ struct MachineChecks {
 
     /// Versions from 3.7.0 to 3.51.2, except 3.44.6 and 3.50.7.
     static func hasWALResetBug(_ version: String) -> Bool {
-        let parts = version.split(separator: ".").map { Int($0) ?? 0 }
+        let parts = parts(of: version)
         func isBefore(_ other: [Int]) -> Bool { parts.lexicographicallyPrecedes(other) }
         let hasFix =
             !isBefore([3, 51, 3]) || (!isBefore([3, 50, 7]) && isBefore([3, 51]))
             || (!isBefore([3, 44, 6]) && isBefore([3, 45]))
         return !isBefore([3, 7]) && !hasFix
     }
+
+    private static func parts(of version: String) -> [Int] { version.split(separator: ".").map { Int($0) ?? 0 } }
 
     // MARK: Open files
 
@@ -183,6 +203,29 @@ struct MachineChecks {
                 .openFiles, message + "; each connection takes one, and further connections have to wait", advice)
         }
         return .ok(.openFiles, message)
+    }
+}
+
+extension Finding {
+    /// Says which rules cron timers and `day(in:)` follow.
+    init(timeZones survey: ZoneDatabase.Survey) {
+        let builtIn = "the program's own rules (\(survey.builtInVersion))"
+        if let (zone, reason) = survey.flaws.min(by: { $0.key < $1.key }) {
+            let others = survey.flaws.count > 1 ? " and \(survey.flaws.count - 1) more" : ""
+            self = .problem(
+                .timeZones,
+                "\(survey.folder)/\(zone) cannot be used: \(reason). For that zone\(others), timers follow \(builtIn)",
+                "Install the package tzdata again.")
+        } else if survey.usable == 0 {
+            self = .ok(
+                .timeZones, "timers follow \(builtIn), as \(survey.folder) has none",
+                "Install the package tzdata to get later changes of the rules.")
+        } else {
+            let message = "timers follow the rules in \(survey.folder) (\(survey.version ?? "unknown version"))"
+            let isOlder = survey.version.map { $0 < survey.builtInVersion } ?? false
+            self = .ok(
+                .timeZones, message, isOlder ? "They are older than \(builtIn): update the package tzdata." : nil)
+        }
     }
 }
 
