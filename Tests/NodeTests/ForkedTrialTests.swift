@@ -65,4 +65,28 @@ import Testing
         }
         #expect(end == .ended(after: 1, isProof: true))
     }
+
+    @Test func `a crash is proven although the process ignores SIGCHLD`() async {
+        await #expect(processExitsWith: .success) {
+            signal(SIGCHLD, SIG_IGN)
+            let end = await ForkedTrialTests().dryRun(2) { if $0 == 1 { abort() } }
+            #expect(end == .ended(after: 1, isProof: true))
+        }
+    }
+
+    @Test func `a stack that overflows is proof`() async {
+        func descend(_ depth: Int) -> Int { depth == .max ? 0 : descend(depth + 1) ^ Int(getpid()) }
+        #expect(await dryRun(1) { _ in _ = descend(0) } == .ended(after: 0, isProof: true))
+    }
+
+    #if os(Linux)
+        @Test func `the kernel kills the fork first when memory runs out`() async {
+            let end = await dryRun(1) { _ in
+                var text = [UInt8](repeating: 0, count: 4)
+                _ = read(open("/proc/self/oom_score_adj", O_RDONLY), &text, 4)
+                if text != Array("1000".utf8) { _exit(1) }
+            }
+            #expect(end == .survived)
+        }
+    #endif
 }

@@ -30,10 +30,40 @@ static void close_others(int kept) {
     if (file != kept) close(file);
 }
 
+/// Set in the copy only.
+static int report_end = -1;
+
+/// Through the pipe, as a process that ignores SIGCHLD gets no exit status.
+static void report_trap(int number) {
+  char trapped = HOLDFAST_TRAPPED;
+  _exit(write(report_end, &trapped, 1) == 1 ? 128 + number : 1);
+}
+
+static void report_traps(int pipe_end) {
+  report_end = pipe_end;
+  // The trap may be an overflow of the thread's own stack.
+  static char room[128 << 10];
+  stack_t stack = {.ss_sp = room, .ss_size = sizeof room};
+  sigaltstack(&stack, 0);
+  struct sigaction action = {.sa_handler = report_trap, .sa_flags = SA_ONSTACK};
+  int traps[] = {SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT, SIGXCPU};
+  for (size_t i = 0; i < sizeof traps / sizeof *traps; i++) sigaction(traps[i], &action, 0);
+}
+
+/// When memory runs out, the kernel should kill the copy and not the node.
+static void volunteer_for_kill(void) {
+#ifdef __linux__
+  int file = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+  if (file < 0) return;
+  (void)!write(file, "1000", 4);
+  close(file);
+#endif
+}
+
 static void detach(int pipe_end) {
-  int fatal[] = {SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT, SIGTERM, SIGINT};
-  for (size_t i = 0; i < sizeof fatal / sizeof *fatal; i++) signal(fatal[i], SIG_DFL);
-  signal(SIGXCPU, SIG_DFL);
+  report_traps(pipe_end);
+  signal(SIGTERM, SIG_DFL);
+  signal(SIGINT, SIG_DFL);
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, 0);
@@ -41,6 +71,7 @@ static void detach(int pipe_end) {
   setrlimit(RLIMIT_CORE, &no_core);
   // The copy must not keep ports and locks open when the process ends.
   close_others(pipe_end);
+  volunteer_for_kill();
 }
 
 static void lower(int resource, rlim_t soft, rlim_t hard) {

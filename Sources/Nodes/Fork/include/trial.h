@@ -2,8 +2,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/// The bytes in the pipe of `holdfast_run_trial`: one before each call and one after it.
-enum { HOLDFAST_BEGUN = 'b', HOLDFAST_DONE = 'd' };
+/// The bytes in the pipe of `holdfast_run_trial`: one before each call, one after it, and one if the copy traps or has used up its processor time.
+enum { HOLDFAST_BEGUN = 'b', HOLDFAST_DONE = 'd', HOLDFAST_TRAPPED = 't' };
 
 /// Runs body(context, 0), body(context, 1), … body(context, count - 1) in a forked copy of this process, which then ends.
 ///

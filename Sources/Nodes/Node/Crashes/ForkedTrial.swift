@@ -18,7 +18,7 @@ enum ForkedTrial {
         /// copy. That proves an endless loop, also on an overloaded machine.
         var cpuSeconds: UInt32 = 2
         /// Bytes beyond this process's memory.
-        var memory: UInt64 = 512 << 20
+        var memory = memory(ifLeft: MachineMemory.bytesLeft())
         /// A copy that neither reports progress nor uses the processor for this long is stuck.
         var silenceMilliseconds: Int32 = 2_000
         /// Processor time of one piece of work, after which the copy is killed. That proves nothing, but ends the wait.
@@ -26,6 +26,10 @@ enum ForkedTrial {
         var pieceMilliseconds: UInt64?
         /// The longest wait for a copy.
         var timeoutMilliseconds: Int32 = 10_000
+
+        /// Half of what a container has left, as the kernel may kill all of its processes at the limit. But not so
+        /// little that ordinary work fails, which would count as proof.
+        static func memory(ifLeft left: UInt64?) -> UInt64 { min(max((left ?? .max) / 2, 64 << 20), 512 << 20) }
     }
 
     private final class Body {
@@ -53,10 +57,9 @@ enum ForkedTrial {
             var progress = Progress()
             let isEnded = follow(pipe, copy, limits, &progress)
             if !isEnded { kill(copy, SIGKILL) }
-            var status: Int32 = 0
-            while waitpid(copy, &status, 0) < 0, errno == EINTR {}
+            while waitpid(copy, nil, 0) < 0, errno == EINTR {}
             close(pipe)
-            completion(end(progress, of: count, isEnded: isEnded, status), 0)
+            completion(end(progress, of: count, isEnded: isEnded), 0)
         }
     }
 
@@ -64,6 +67,7 @@ enum ForkedTrial {
     private struct Progress {
         var begun = 0
         var done = 0
+        var hasTrapped = false
     }
 
     /// - Returns: whether the copy ended by itself.
@@ -94,17 +98,20 @@ enum ForkedTrial {
             silence = 0
             usedAtPiece = holdfast_process_cpu(copy)
             for byte in bytes.prefix(found) {
-                if byte == UInt8(HOLDFAST_BEGUN) { progress.begun += 1 } else { progress.done += 1 }
+                switch byte {
+                case UInt8(HOLDFAST_BEGUN): progress.begun += 1
+                case UInt8(HOLDFAST_DONE): progress.done += 1
+                default: progress.hasTrapped = true
+                }
             }
         }
     }
 
     /// Only a trap in the code itself, or its use of the processor, during a piece of work proves that this piece is at
     /// fault.
-    private static func end(_ progress: Progress, of count: Int, isEnded: Bool, _ status: Int32) -> TrialEnd {
+    private static func end(_ progress: Progress, of count: Int, isEnded: Bool) -> TrialEnd {
         guard progress.done < count else { return .survived }
-        let signal = status & 0x7F
-        let isTrap = [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT, SIGXCPU].contains(signal)
-        return .ended(after: progress.done, isProof: isEnded && isTrap && progress.begun == progress.done + 1)
+        let isProof = isEnded && progress.hasTrapped && progress.begun == progress.done + 1
+        return .ended(after: progress.done, isProof: isProof)
     }
 }
