@@ -12,6 +12,15 @@ import Testing
         #expect(try await runShell(command, input: [UInt8](repeating: 0x61, count: 1 << 20)) == .code(code))
     }
 
+    /// A process inherits that from its parent.
+    @Test func `a command's failure is seen although SIGCHLD is ignored`() async {
+        await #expect(processExitsWith: .success) {
+            signal(SIGCHLD, SIG_IGN)
+            let status = try await runShell("exit 3", input: [])
+            #expect(status == .code(3))
+        }
+    }
+
     #if os(Linux)
         /// A socket that a child process inherits keeps its port in use. NIO's sockets are inherited by default.
         @Test func `a child inherits no open file, however many there are`() async throws {

@@ -23,7 +23,12 @@ package enum ExitStatus: Hashable, Sendable, CustomStringConvertible {
     init(reaping pid: pid_t) {
         Lifeline.shared.remove(pid)
         var status: Int32 = 0
-        while waitpid(pid, &status, 0) < 0, errno == EINTR {}
+        while waitpid(pid, &status, 0) < 0 {
+            guard errno != EINTR else { continue }
+            // Other code has taken the status, so success is not known.
+            self = .code(-1)
+            return
+        }
         let signal = status & 0x7f
         self = signal == 0 ? .code((status >> 8) & 0xff) : .signal(signal)
     }
@@ -224,6 +229,7 @@ enum Spawn {
     private static func start(
         _ arguments: [String], adding variables: [String: String] = [:], input: Int32?, output: Int32?, errors: Int32?
     ) throws(ChildError) -> pid_t {
+        keepExitStatuses()
         #if canImport(Darwin)
             var actions: posix_spawn_file_actions_t?
             var attributes: posix_spawnattr_t?
@@ -278,6 +284,18 @@ enum Spawn {
     }
 
     private static let busyAttempts = 100
+
+    /// The system discards exit statuses while SIGCHLD is ignored, which a process inherits from its parent.
+    private static func keepExitStatuses() {
+        var action = sigaction()
+        guard sigaction(SIGCHLD, nil, &action) == 0 else { return }
+        #if canImport(Darwin)
+            let handler = action.__sigaction_u.__sa_handler
+        #else
+            let handler = action.__sigaction_handler.sa_handler
+        #endif
+        if unsafeBitCast(handler, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) { signal(SIGCHLD, SIG_DFL) }
+    }
 
     #if !canImport(Darwin)
         /// An inherited file keeps a port in use, a pipe from ending, or a new program from being run. The child closes
