@@ -101,4 +101,26 @@ struct AddressTests {
         for node in nodes { await node.stop() }
         try? FileManager.default.removeItem(atPath: folder)
     }
+
+    @Test func `a cluster is founded although a seed is slow to answer`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let reservations = try (0..<2).map { _ in try PortReservation(NetworkAddress(host: "127.0.0.1", port: 0)) }
+        let ports = reservations.map(\.port)
+        for reservation in reservations { reservation.end() }
+        try await LoopbackServer.run {
+            try await LoopbackServer.relay($0, to: ports[1], after: .milliseconds(400))
+        } during: { slow in
+            let nodes = try await withThrowingTaskGroup(of: Node.self) { group in
+                for port in ports {
+                    var configuration = configuration(
+                        "\(port)", listen: "127.0.0.1:\(port)", seeds: [ports[0], slow].map { "127.0.0.1:\($0)" })
+                    (configuration.foundsAsFirstSeed, configuration.joinTimeout) = (true, .seconds(30))
+                    group.addTask { [configuration] in try await Node.start(configuration) }
+                }
+                return try await group.reduce(into: []) { $0.append($1) }
+            }
+            #expect(try await nodes[0].waitFor(members: 2) == 2)
+            for node in nodes { await node.stop() }
+        }
+    }
 }

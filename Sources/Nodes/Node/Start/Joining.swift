@@ -53,7 +53,7 @@ struct Joiner: Sendable {
     /// A node with data finds its cluster without seeds, and does not wait for them. But a seed of another cluster
     /// means that folder and command line do not match.
     private func checkSeeds(belongTo cluster: UniqueID) async throws -> [HandshakeIdentity] {
-        let answers = try await probe(otherSeeds)
+        let answers = try await probe(otherSeeds, within: .milliseconds(300))
         for (seed, answer) in zip(otherSeeds, answers) {
             // A node without a number has not founded its cluster yet.
             guard let answer, answer.node != nil, let other = answer.cluster, other != cluster else { continue }
@@ -66,9 +66,11 @@ struct Joiner: Sendable {
         return answers.compactMap { $0 }
     }
 
-    private func probe(_ seeds: [NetworkAddress]) async throws -> [HandshakeIdentity?] {
+    private func probe(_ seeds: [NetworkAddress], within timeout: Span = SeedProbe.timeout) async throws
+        -> [HandshakeIdentity?]
+    {
         try await EventLoopFuture.whenAllSucceed(
-            seeds.map { SeedProbe.ask($0, network, on: loop, configuration.logger) }, on: loop
+            seeds.map { SeedProbe.ask($0, network, within: timeout, on: loop, configuration.logger) }, on: loop
         ).get()
     }
 
@@ -176,12 +178,13 @@ struct Joiner: Sendable {
 
 /// Asks an address which node listens there, by a handshake only.
 enum SeedProbe {
-    /// Short, as a node with data does not need its seeds.
-    private static let timeout = Span.milliseconds(300)
+    /// Enough to look up a name, connect and agree on TLS between continents.
+    static let timeout = Span.seconds(3)
 
     /// The node that answered; nil if there was none.
     static func ask(
-        _ seed: NetworkAddress, _ network: TransportSettings, on loop: any EventLoop, _ logger: Logger
+        _ seed: NetworkAddress, _ network: TransportSettings, within timeout: Span = timeout,
+        on loop: any EventLoop, _ logger: Logger
     ) -> EventLoopFuture<HandshakeIdentity?> {
         let promise = loop.makePromise(of: HandshakeIdentity?.self)
         loop.execute {
