@@ -1,7 +1,9 @@
 import Foundation
 import Holdfast
+import NIOCore
 import Testing
 
+@testable import HoldfastNode
 @testable import HoldfastWebhooks
 
 @Suite struct WebhookTests {
@@ -43,6 +45,23 @@ import Testing
     private func end(_ status: Int, _ retryAfter: String? = nil) -> (any Error)? {
         do { try Webhook.check(status, retryAfter: retryAfter, at: Self.now) } catch { return error }
         return nil
+    }
+
+    @Test func `a receiver that requires a User-Agent takes the request`() async throws {
+        try await LoopbackServer.run { connection in
+            try await connection.executeThenClose { input, output in
+                var request = ""
+                for try await bytes in input {
+                    request += String(buffer: bytes)
+                    if request.hasSuffix("\r\n\r\n[1]") { break }
+                }
+                let status = request.contains("\r\nuser-agent: Holdfast\r\n") ? "204 No Content" : "403 Forbidden"
+                try await output.write(ByteBuffer(string: "HTTP/1.1 \(status)\r\nContent-Length: 0\r\n\r\n"))
+            }
+        } during: { port in
+            try await Webhook(url: "http://127.0.0.1:\(port)/")
+                .post([1], for: EffectCall(key: "k", entity: "a"))
+        }
     }
 
     @Test func `2xx is done, 410 is final, and everything else is tried again`() {

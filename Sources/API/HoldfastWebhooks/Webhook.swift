@@ -63,6 +63,8 @@ public struct Webhook: Sendable {
         var request = HTTPClientRequest(url: url)
         request.method = .POST
         request.headers.add(name: "content-type", value: "application/json")
+        // Common firewall rules refuse requests without one.
+        request.headers.add(name: "user-agent", value: "Holdfast")
         request.headers.add(name: "webhook-id", value: run.key)
         let time = String(Int64(Date().timeIntervalSince1970))
         request.headers.add(name: "webhook-timestamp", value: time)
