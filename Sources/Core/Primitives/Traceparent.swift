@@ -14,7 +14,8 @@ public struct Traceparent: Hashable, Sendable, LosslessStringConvertible {
             let high = UInt64(parts[1].prefix(16), radix: 16), let low = UInt64(parts[1].suffix(16), radix: 16),
             let span = UInt64(parts[2], radix: 16), let flags = UInt8(parts[3], radix: 16), high | low != 0, span != 0
         else { return nil }
-        (trace, self.span, self.flags) = (UniqueID(high: high, low: low), span, flags)
+        // Unknown flags must not be passed on. Version 00 has “sampled” and “random”; of others only the first is known.
+        (trace, self.span, self.flags) = (UniqueID(high: high, low: low), span, flags & (parts[0] == "00" ? 3 : 1))
     }
 
     public var description: String {
