@@ -99,7 +99,7 @@ struct CounterSender: ParsableArguments {
         let request = options.makeRequestID()
         do {
             let receipt = try await cluster.withCluster { cluster in
-                let counters = try await cluster.entities(Counter.self, timeout: self.cluster.limit)
+                let counters = try await cluster.counters(timeout: self.cluster.limit)
                 return try await counters[entity].send(command, requestID: request, ifRevision: options.revision)
             }
             output.show(
@@ -136,7 +136,7 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
     func run() async throws {
         let entities = try ids.map { try EntityID($0) }
         try await cluster.withCluster { cluster in
-            let counters = try await cluster.entities(Counter.self, timeout: self.cluster.limit)
+            let counters = try await cluster.counters(timeout: self.cluster.limit)
             for start in stride(from: 0, to: ids.count, by: Self.readsMax) {
                 let positions = start..<min(start + Self.readsMax, ids.count)
                 let reads = positions.map { position in Task { try await read(counters[entities[position]]) } }
@@ -153,5 +153,17 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
     private func read(_ counter: EntityReference<Counter>) async throws -> (state: Counter, revision: UInt64) {
         if let time = past.at { return try await counter.state(asOf: time) }
         return try await counter.state(consistency: options.consistency)
+    }
+}
+
+extension Cluster {
+    /// The counters. Waits for a new node that serves already, but has not registered them yet.
+    func counters(timeout: Duration) async throws(Failure) -> EntityCollection<Counter> {
+        do { return try await entities(Counter.self, timeout: timeout) } catch {
+            guard error.code == .unknownKind else { throw error }
+        }
+        // A coordinator that runs the kind has this request retried; any other refuses it.
+        _ = try await questions(about: Counter.kind, timeout: timeout)
+        return try await entities(Counter.self, timeout: timeout)
     }
 }

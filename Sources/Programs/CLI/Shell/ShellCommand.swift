@@ -169,7 +169,7 @@ struct ShellInterpreter {
     }
 
     private func counter(_ id: String) async throws -> EntityReference<Counter> {
-        try await cluster.entities(Counter.self, timeout: timeout)[id]
+        try await cluster.counters(timeout: timeout)[id]
     }
 
     private func increment(_ id: String, by text: String, requestID: String?) async throws {
