@@ -100,7 +100,9 @@ public final class Gateway: Service {
         return Sockets.listen(
             on: NetworkAddress(host: httpPort.listen.host, port: port), threads,
             gate: {
-                AcceptGate(responder.accepting, connectionsMax: responder.configuration.connectionsMax, logger: logger)
+                AcceptGate(
+                    responder.accepting, connectionsMax: responder.configuration.connectionsMax, borrows: true,
+                    logger: logger)
             }
         ) { channel in
             channel.eventLoop.makeCompletedFuture {
@@ -108,6 +110,7 @@ public final class Gateway: Service {
                 try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
                 // Per connection, so that a new certificate is used without a restart.
                 try responder.security?.secureHTTP(channel, logger: logger)
+                if responder.accepting.isShort { try channel.pipeline.syncOperations.addHandler(SingleRequest()) }
                 // Accepted channels run on the group's event loops.
                 let loop = loops[ObjectIdentifier(channel.eventLoop)]!
                 try channel.pipeline.syncOperations.addHandler(ConnectionHandler(responder, on: loop))

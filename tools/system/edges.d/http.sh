@@ -22,6 +22,13 @@ case_connections_never_take_the_last_descriptors() {
     stop_node
 }
 
+case_probes_are_answered_without_descriptors() {
+    ulimit -Sn 150
+    start_node data --http "127.0.0.1:${http:=$(free_port)}"
+    (ulimit -Sn 1024 && clients probe "$http" "${HOLDFAST_CONNECT#*:}")
+    stop_node
+}
+
 case_sigterm_ends_a_node_whatever_its_clients_do() {
     start_node data --http "127.0.0.1:${http:=$(free_port)}"
     # More events than sockets take on their own.

@@ -115,11 +115,33 @@ def exhaust(port, process, other):
         assert ask(connect(port), "/healthz")[0] == 200
 
 
+def probe(port: int, other: int) -> None:
+    """Probes on new connections, while clients keep every connection that the process lets them keep."""
+    for target in (port, other):
+        clients = []
+        for _ in range(300):
+            clients.append(connect(target))
+            if target == port:
+                clients[-1].sendall(b"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n")
+                if b"connection: close" in clients[-1].recv(4096).lower():
+                    clients.pop().close()
+        end = time.monotonic() + 15
+        while "no room for more connections" not in ask(connect(port), "/readyz")[1]:
+            assert time.monotonic() < end, "no shortage"
+            time.sleep(0.2)
+        for path in ["/healthz", "/metrics"] * 20:
+            assert ask(connect(port), path)[0] == 200
+        for client in clients:
+            client.close()
+
+
 what, port, *rest = sys.argv[1:]
 if what == "hold":
     hold(int(port), *rest)
 elif what == "flood":
     flood(int(port), *rest)
+elif what == "probe":
+    probe(int(port), int(rest[0]))
 elif what == "exhaust":
     exhaust(int(port), rest[0], int(rest[1]))
 else:

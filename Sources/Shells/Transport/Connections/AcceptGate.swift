@@ -20,9 +20,11 @@ package final class AcceptGate: ChannelInboundHandler {
 
     private let watch: AcceptWatch
     private let connectionsMax: Int
+    private let borrows: Bool
     private let logger: Logger
     private var connections = 0
     private var isPaused = false
+    private var isCheckScheduled = false
     private var shortAt = NIODeadline.distantPast
 
     /// Between two attempts.
@@ -31,8 +33,11 @@ package final class AcceptGate: ChannelInboundHandler {
     private static let recoveryTime = TimeAmount.seconds(2)
     private static let shortages = [EMFILE, ENFILE, ENOBUFS, ENOMEM]
 
-    /// - Parameter connectionsMax: further connections wait.
-    package init(_ watch: AcceptWatch, connectionsMax: Int = .max, logger: Logger) {
+    /// - Parameters:
+    ///   - connectionsMax: further connections wait.
+    ///   - borrows: whether to accept connections with a quarter of the reserve. The listener must end those soon.
+    package init(_ watch: AcceptWatch, connectionsMax: Int = .max, borrows: Bool = false, logger: Logger) {
+        self.borrows = borrows
         self.watch = watch
         self.connectionsMax = connectionsMax
         self.logger = logger
@@ -44,6 +49,7 @@ package final class AcceptGate: ChannelInboundHandler {
         unwrapInboundIn(data).closeFuture.hop(to: context.eventLoop).whenComplete { _ in
             let (gate, context) = bound.value
             gate.connections -= 1
+            if gate.isPaused, gate.canBorrow { gate.isPaused = false }
             gate.update(context)
         }
         if Self.hasDescriptors {
@@ -58,17 +64,20 @@ package final class AcceptGate: ChannelInboundHandler {
         guard let error = error as? IOError, Self.shortages.contains(error.errnoCode) else {
             return context.fireErrorCaught(error)
         }
-        wait(context, for: "\(error)")
+        wait(context, for: "\(error)", mayBorrow: false)
     }
 
-    /// Accepts nothing for a moment, then checks again.
-    private func wait(_ context: ChannelHandlerContext, for reason: String) {
-        let isFirst = watch.noteShortage()
-        (isPaused, shortAt) = (true, .now())
+    /// Accepts nothing but what it can borrow for a moment, then checks again.
+    private func wait(_ context: ChannelHandlerContext, for reason: String, mayBorrow: Bool = true) {
+        (isPaused, shortAt) = (!(mayBorrow && canBorrow), .now())
         update(context)
+        guard !isCheckScheduled else { return }
+        isCheckScheduled = true
+        let isFirst = watch.noteShortage()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         context.eventLoop.scheduleTask(in: Self.pause) {
             let (gate, context) = bound.value
+            gate.isCheckScheduled = false
             guard Self.hasDescriptors else { return gate.wait(context, for: reason) }
             gate.isPaused = false
             gate.update(context)
@@ -96,7 +105,12 @@ package final class AcceptGate: ChannelInboundHandler {
     }
 
     /// Whether there are more free descriptors than the journal, backups and other nodes' connections may need.
-    package static var hasDescriptors: Bool {
+    package static var hasDescriptors: Bool { hasDescriptors(beyond: 4) }
+
+    private var canBorrow: Bool { borrows && Self.hasDescriptors(beyond: 3) }
+
+    /// - Parameter quarters: of the reserve.
+    private static func hasDescriptors(beyond quarters: UInt64) -> Bool {
         var limit = rlimit()
         #if canImport(Glibc)
             guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return true }
@@ -107,7 +121,7 @@ package final class AcceptGate: ChannelInboundHandler {
         let next = dup(0)
         guard next >= 0 else { return errno != EMFILE }
         close(next)
-        return UInt64(next) + min(64, UInt64(limit.rlim_cur) / 4) < UInt64(limit.rlim_cur)
+        return UInt64(next) + min(64, UInt64(limit.rlim_cur) / 4) * quarters / 4 < UInt64(limit.rlim_cur)
     }
 }
 
