@@ -25,7 +25,7 @@ extension FuzzTarget {
                 while let part = try parser.next(&input) {
                     switch part {
                     case .head(let head):
-                        parts.append("\(head)")
+                        parts.append("\(head.target) \(head.hashValue)")
                     case .body(let piece): body += piece
                     case .end:
                         parts += ["\(body)", "."]
