@@ -60,6 +60,49 @@ import Testing
         #expect(found.problems == [] && found.replayed == 2)
     }
 
+    @Test(arguments: [1, 3, 8, 1_000] as [Int64])
+    func `shards that do not fit into memory together are replayed from listed and unlisted rows`(entitiesMax: Int64)
+        throws
+    {
+        let folder = Folder()
+        var options = JournalOptions()
+        options.rowsPerFlush = 50
+        let file = try JournalFile.open(directory: folder.path, options: options)
+        _ = try file.recover()
+        let groups = [GroupID(1), GroupID(2), GroupID(3)]
+        var logs = groups.map { _ in LogMaker() }
+        let names = (0..<8).map { "counter-\($0)" }
+        for (number, group) in groups.enumerated() {
+            let descriptor = GroupDescriptor(
+                group: group, kind: "counter", number: number, configuration: descriptor().configuration)
+            try file.write(
+                batch {
+                    $0.createGroup(descriptor)
+                    $0.hardState(group, term: Term(1), vote: nil)
+                })
+        }
+        for name in names {
+            for (number, group) in groups.enumerated() {
+                let entries = logs[number].increments(5, of: name)
+                var writes = WriteBatch()
+                writes.append(group, entries)
+                if name == names.last {
+                    var (point, state) = checkpoint(entries.last!)
+                    state.entities = names.map {
+                        let text = number == 2 && $0 == names[6] ? #"{"balance":51}"# : alice
+                        return EntityRow(entity: Array($0.utf8), stored: balance(5, text))
+                    }
+                    writes.checkpoint(group, at: point, state)
+                }
+                try file.write(writes)
+            }
+        }
+        try file.close()
+        let found = try verify(folder, entitiesMax: entitiesMax)
+        #expect(found.replayed == 23 && found.problems.count == 1)
+        #expect(found.problems.first?.hasPrefix("counter/2: the state of counter-6") == true)
+    }
+
     @Test func `an equal state with different bytes passes`() throws {
         let folder = Folder()
         try journal(folder, [("alice", balance(5, #"{ "balance" : 50 }"#)), ("bob", balance(3, bob))])

@@ -15,7 +15,7 @@ final class ParallelReplay {
     }
 
     private func thread(of entity: UnsafeRawBufferPointer) -> ReplayThread {
-        // The hash's lower half already selects the pass over a large journal that the entity belongs to.
+        // The hash's lower half already selects the part of a large shard that the entity belongs to.
         threads[Int((Checksum.xxh64(entity, seed: 0) >> 32) % UInt64(threads.count))]
     }
 

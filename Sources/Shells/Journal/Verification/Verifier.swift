@@ -14,7 +14,8 @@ extension JournalReader {
     ///     compares the revisions. If nil, only the checksums of states are checked.
     ///   - progress: called regularly with the number of entries read.
     /// - Throws: only if the file is unreadable; problems in it are part of the result.
-    /// - Complexity: one pass over the file, one over its pages, and another for each further million entities.
+    /// - Complexity: one pass over the file, and one over its pages. Beyond a million entities, the rows of the
+    ///   other shards are read once more.
     public func verify(
         replaying kinds: [KindRuntime]? = nil, progress: @escaping (Int64) -> Void = { _ in }
     ) throws(JournalError) -> Verification {
@@ -96,7 +97,7 @@ final class Verifier {
     private let reader: JournalReader
     /// Nil if only the checksums of states are checked.
     private let replay: ParallelReplay?
-    /// The most entities to replay at once, as they are kept in memory. For more, the journal is read again.
+    /// The most entities to replay at once, as they are kept in memory. The others follow in parts.
     private let entitiesMax: Int64
     private var found = Verification()
     private let progress: (Int64) -> Void
@@ -114,6 +115,13 @@ final class Verifier {
         /// Set after damage, so that one problem is reported once.
         var isBroken = false
         var forms = ShardForms()
+        /// In how many parts its entities are replayed after the pass over the journal; 0 if that pass does it.
+        var laterParts: UInt32 = 0
+        /// For those parts: the positions of its rows that no segment lists.
+        var unlisted: [Int64] = []
+
+        var firstPart: Part { laterParts == 0 ? .all : .nothing }
+        var entries: Int64 { Int64(clamping: max(base.index, commit).rawValue) - Int64(clamping: first.rawValue) + 1 }
 
         init(_ group: StoredGroup, base: LogPoint) {
             name = group.name
@@ -131,6 +139,10 @@ final class Verifier {
     private var chains: [Int64: Chain] = [:]
     private var order: [Int64] = []
     private var scratch: [UInt8] = []
+    /// Rows of `journal` that were read, again or for the first time.
+    private var rowsRead: Int64 = 0
+    /// The entries that a row counts for in `progress`: less than 1 if some are read twice.
+    private var rowWeight = 1.0
 
     init(
         _ reader: JournalReader, replaying kinds: [KindRuntime]? = nil, entitiesMax: Int64 = 1_000_000,
@@ -148,13 +160,17 @@ final class Verifier {
             try readFile()
             for problem in try JournalFile.strayRows(reader.connection) { found.note(problem) }
             try readGroups()
-            let entities = replay == nil ? 0 : try reader.connection.integer("SELECT count(*) FROM entities") ?? 0
-            let parts = UInt32(clamping: entities / entitiesMax + 1)
-            let part = Part(number: 0, count: parts)
-            try readJournal(part)
+            if replay != nil { try planParts() }
+            let rows = try readJournal()
             checkEnds()
-            try checkState(part)
-            for number in 1..<max(1, parts) { try replayMore(Part(number: number, count: parts)) }
+            try checkState()
+            for replica in order {
+                guard let chain = chains[replica] else { continue }
+                for number in 0..<chain.laterParts {
+                    try replayLater(Part(number: number, count: chain.laterParts), of: replica, chain)
+                }
+            }
+            progress(rows)
         }
         if let replay {
             let result = replay.result()
@@ -166,14 +182,40 @@ final class Verifier {
         return found
     }
 
-    /// The entities that are replayed in one pass.
+    /// The entities of a replica that are replayed together.
     private struct Part {
         var number: UInt32
         var count: UInt32
 
+        static let (all, nothing) = (Part(number: 0, count: 1), Part(number: 0, count: 0))
+
+        func has(hash: UInt32) -> Bool { count > 0 && hash % count == number }
+
         func has(_ entity: UnsafeRawBufferPointer) -> Bool {
-            count == 1 || JournalRow.entityHash(entity) % count == number
+            count == 1 || (count > 1 && has(hash: JournalRow.entityHash(entity)))
         }
+    }
+
+    /// Leaves the replicas whose entities do not fit into memory beside the others for later.
+    private func planParts() throws(JournalError) {
+        var (room, once, twice) = (entitiesMax, 0.0, 0.0)
+        for replica in order {
+            guard let chain = chains[replica], chain.hasEntities else { continue }
+            let count = try reader.connection.integer("SELECT count(*) FROM entities WHERE replica = \(replica)") ?? 0
+            if count <= room {
+                room -= count
+                once += Double(chain.entries)
+            } else {
+                chain.laterParts = UInt32(clamping: (count - 1) / entitiesMax + 1)
+                twice += Double(chain.entries)
+            }
+        }
+        if twice > 0, once >= 0 { rowWeight = (once + twice) / (once + 2 * twice) }
+    }
+
+    private func countRow() {
+        rowsRead += 1
+        if rowsRead % 65_536 == 0 { progress(Int64(Double(rowsRead) * rowWeight)) }
     }
 
     /// Checks the rows that belong to no group. Older versions have fewer of them.
@@ -211,19 +253,18 @@ final class Verifier {
         }
     }
 
-    private func readJournal(_ part: Part) throws(JournalError) {
+    /// - Returns: the number of rows.
+    private func readJournal() throws(JournalError) -> Int64 {
         let flushed = try FileRow.read(reader.connection).flushedThrough
         var segments = try SegmentWalk(reader.connection)
         var index = try IndexCheck(reader.connection)
         // A retired replica has no chain: its rows are ignored until they are deleted.
         typealias Checks = (chain: Chain?, cursor: SegmentWalk.Cursor)
         var checksByReplica: [Int64: Checks] = [:]
-        var entries: Int64 = 0
         let row = try reader.connection.prepare(
             "SELECT \(try JournalRow.columns(reader.connection)), position FROM journal ORDER BY position")
         while try row.step() {
-            entries += 1
-            if entries % 65_536 == 0 { progress(entries) }
+            countRow()
             let (head, position) = (JournalRow.Head(row), row.integer(JournalRow.columnCount))
             let checks: Checks
             if let known = checksByReplica[head.replica] {
@@ -242,12 +283,13 @@ final class Verifier {
             if chain.hasEntities { found.shardEntries += 1 }
             follow(row, head, chain, position)
             if head.type == .record, chain.isReplayed(head.index), let replay {
-                passEvents(row, head.replica, head.index, chain, to: replay, part)
+                passEvents(row, head.replica, head.index, chain, to: replay, chain.firstPart)
+                if chain.laterParts > 0, position > flushed { chain.unlisted.append(position) }
             }
         }
         try segments.end { found.note($0) }
         for problem in try index.problems(flushedThrough: flushed) { found.note(problem) }
-        progress(entries)
+        return rowsRead
     }
 
     /// Passes a command's events to the replay.
@@ -268,39 +310,50 @@ final class Verifier {
         if name.isEmpty, !row.isNull(actions), let list = try? Action.list(from: row.bytes(actions)) {
             for case .erase in list { replay.noteErased(replica) }
         }
-        guard !name.isEmpty, part.has(name) else { return }
+        guard !name.isEmpty else { return }
         if !reader.log.scrubs.isEmpty, reader.log.isErased(Array(name), at: index, in: replica) {
             return replay.noteErased(replica)
         }
+        guard part.has(name) else { return }
         replay.add(
             replica, index, from: row.unsigned(first),
             version: row.isNull(version) ? 1 : UInt32(truncatingIfNeeded: row.integer(version)), entity: name,
             events: row.borrowed(events))
     }
 
-    /// Replays another part of the entities, if there are too many for one pass.
-    private func replayMore(_ part: Part) throws(JournalError) {
+    /// Reads only the rows of this part, which the segments show. So the time grows with the rows, not with their
+    /// product with the entities.
+    private func replayLater(_ part: Part, of replica: Int64, _ chain: Chain) throws(JournalError) {
         guard let replay else { return }
         let row = try reader.connection.prepare(
-            "SELECT \(try JournalRow.columns(reader.connection)) FROM journal WHERE type = \(Self.record) ORDER BY position"
-        )
-        while try row.step() {
-            let (replica, index) = (row.integer(0), LogIndex(row.unsigned(1)))
-            guard let chain = chains[replica], chain.isReplayed(index) else { continue }
-            passEvents(row, replica, index, chain, to: replay, part)
+            "SELECT \(try JournalRow.columns(reader.connection)) FROM journal WHERE position = ?1")
+        func pass(_ position: Int64) throws(JournalError) {
+            countRow()
+            row.bind(1, position)
+            guard try row.step() else { return }
+            defer { row.reset() }
+            let head = JournalRow.Head(row)
+            guard head.replica == replica, head.type == .record, chain.isReplayed(head.index) else { return }
+            passEvents(row, replica, head.index, chain, to: replay, part)
         }
-        for replica in order {
-            _ = try count(StateRows.entityColumns(reader.connection), "entities", replica) { row throws(JournalError) in
-                // `checkState` has already reported unreadable rows.
-                guard part.has(row.borrowed(0)), let entity = try? StateRows.entity(row, replica, path: reader.path)
-                else { return }
-                replay.compare(entity, of: replica)
+        let segments = try reader.connection.prepare(
+            Segment.select + " WHERE replica = \(replica) ORDER BY first_index")
+        while try segments.step() {
+            // `readJournal` has already reported malformed segments.
+            guard let segment = try? Segment(segments) else { continue }
+            for (position, hash) in zip(segment.positions, segment.hashes) where part.has(hash: hash) {
+                try pass(position)
             }
-            replay.endRows(of: replica)
         }
+        for position in chain.unlisted { try pass(position) }
+        _ = try count(StateRows.entityColumns(reader.connection), "entities", replica) { row throws(JournalError) in
+            // `checkState` has already reported unreadable rows.
+            guard part.has(row.borrowed(0)), let entity = try? StateRows.entity(row, replica, path: reader.path)
+            else { return }
+            replay.compare(entity, of: replica)
+        }
+        replay.endRows(of: replica)
     }
-
-    private static let record = Int64(EntryType.record.rawValue)
 
     private func follow(_ row: Statement, _ head: JournalRow.Head, _ chain: Chain, _ position: Int64) {
         // A function, as formatting the text for every row would be slow.
@@ -341,9 +394,10 @@ final class Verifier {
         }
     }
 
-    private func checkState(_ part: Part) throws(JournalError) {
+    private func checkState() throws(JournalError) {
         for replica in order {
             if let chain = chains[replica] { replay?.note(chain.forms, of: replica) }
+            let part = chains[replica]?.firstPart ?? .all
             found.entities += try count(StateRows.entityColumns(reader.connection), "entities", replica) {
                 row throws(JournalError) in
                 let entity = try StateRows.entity(row, replica, path: reader.path)
