@@ -6,6 +6,7 @@ import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastShards
 import Synchronization
 import Testing
 
@@ -120,12 +121,20 @@ import Testing
 
     private func restore(
         _ backup: String, to name: String, _ shards: [String: Int] = [:], until moment: WallTime? = nil,
-        erasures: ErasureList? = nil
+        erasures: ErasureList? = nil, makesStates: Bool = false
     ) throws {
         try reading("\(backup)/shards.db") { reader in
             var restoration = try Restoration(reader, until: moment, erasures: erasures, shards: shards)
-            try restoration.write(to: "\(folder)/\(name)")
+            try restoration.write(
+                to: "\(folder)/\(name)", makesStates ? eager([Payer.self, Counter.self]) : FirstCheckpoints())
         }
+    }
+
+    /// Treats a few entries like a long history, whose states do not fit into memory.
+    private func eager(_ kinds: [any Entity.Type]) -> FirstCheckpoints {
+        var checkpoints = FirstCheckpoints(kinds: KindRuntime.withForms(kinds))
+        (checkpoints.entriesMin, checkpoints.dirtyEntriesMax, checkpoints.settings.cleanEntitiesMax) = (0, 7, 1)
+        return checkpoints
     }
 
     /// Sends commands until every shard has trimmed all that it has now.
@@ -250,6 +259,39 @@ import Testing
         await new.node.stop()
     }
 
+    @Test(arguments: [[:], ["payer": 6, "counter": 4]] as [[String: Int]])
+    func `a long history is restored with its states, keys and open work`(shards: [String: Int]) async throws {
+        let old = try await start("old", givesUp: true)
+        let entries = try await pay(old)
+        let timers = try await timers(old)
+        try await backUp(old, to: "backup")
+        await old.node.stop()
+
+        try restore("backup", to: "new", shards, makesStates: true)
+        let restored = try reading("new/journal.db") { try $0.shards() }.filter { $0.group != .directory }
+        #expect(restored.count >= 4 && restored.allSatisfy { $0.checkpointIndex == $0.lastIndex })
+        let found = try reading("new/journal.db") {
+            try $0.verify(replaying: KindRuntime.withForms([Payer.self, Counter.self]))
+        }
+        #expect(found.problems == [] && found.replayed == 2 * names.count)
+        let new = try await start("new")
+        #expect(try await self.timers(new) == timers)
+        for name in names {
+            let again = try await new.payers[name].send(Payer.Pay(name: name), requestID: "first")
+            #expect(again.isReplayed && again.index == entries[name])
+        }
+        try await complete(new)
+        for name in names { #expect(try await new.till(name) == 1, "\(name)") }
+        #expect(effectKeys.withLock { $0.values.allSatisfy { $0.count == 2 && $0[0] == $0[1] } })
+        await new.node.stop()
+
+        try reading("backup/shards.db") { reader in
+            var restoration = try Restoration(reader, until: nil, shards: shards)
+            try restoration.write(to: "\(folder)/other", eager([Counter.self]))
+            #expect(restoration.summary.withoutStates == ["payer"])
+        }
+    }
+
     @Test func `a moment before the shards were multiplied has its messages once`() async throws {
         let old = try await start("old", givesUp: true)
         _ = try await pay(old)
@@ -315,8 +357,8 @@ import Testing
         try await until { try !erased.contains { try isNamed($0, in: "new") } && isNamed(kept, in: "new") }
         await new.node.stop()
 
-        for (name, shards) in [("two", [:]), ("six", ["payer": 6])] {
-            try restore("backup", to: name, shards, erasures: list)
+        for (name, shards) in [("two", [:]), ("six", ["payer": 6]), ("with-states", ["payer": 4])] {
+            try restore("backup", to: name, shards, erasures: list, makesStates: name == "with-states")
             #expect(try names.filter { try isNamed($0, in: name) } == [kept])
             let again = try await start(name)
             #expect(try await timers(again).keys.sorted() == [kept])

@@ -36,16 +36,17 @@ public struct BulkErasure: Sendable {
     ///
     /// It is not atomic, and ends early if the task is cancelled or the cluster does not answer. Calling it again is
     /// safe: it completes what is missing, and reports on all counted entities.
-    public func erase() async -> Report { await erase { nil } }
+    public func erase() async -> Report { await erase(progress: { _ in }, until: { nil }) }
 
     /// Concurrent erasures share writes and checkpoints; many more would delay commands.
     private static let erasuresAtOnce = 32
 
-    /// - Parameter reasonToStop: asked before each group of erasures.
-    package func erase(until reasonToStop: () -> String?) async -> Report {
+    /// Both are called before each group of erasures; `progress` with the number of entities that were tried.
+    package func erase(progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?) async -> Report {
         var report = Report(counted: count, remaining: count)
         var firstFailure: String?
         for start in stride(from: 0, to: count, by: Self.erasuresAtOnce) {
+            progress(start)
             report.unfinished = Task.isCancelled ? "the task was cancelled" : reasonToStop()
             guard report.unfinished == nil else { return report }
             let group = Array(entities[start...].prefix(Self.erasuresAtOnce))

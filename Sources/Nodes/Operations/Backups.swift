@@ -131,11 +131,13 @@ public enum Backups {
 
     /// Restores a backup, and gives kinds more shards. Programs that ask for the earlier number still start.
     ///
-    /// - Parameter shards: the new numbers by kind, each a multiple of the backup's: `["counter": 40]`.
+    /// - Parameters:
+    ///   - shards: the new numbers by kind, each a multiple of the backup's: `["counter": 40]`; empty for no change.
+    ///   - kinds: their states are made now. For other kinds the first start does that, with all entries in memory.
     /// - Throws: also `.usage` for a number that is no multiple or too high, and `.noSuchThing` for an unknown kind.
     public static func restore(
         _ path: String, to folder: String, until moment: Moment? = nil, shards: [String: Int],
-        progress: @escaping OperationProgress = { _, _ in }
+        kinds: [any Entity.Type] = [], progress: @escaping OperationProgress = { _, _ in }
     ) throws(OperationFailure) {
         try requireNew(folder)
         do {
@@ -147,7 +149,8 @@ public enum Backups {
                 source.reader, until: moment.map { WallTime(milliseconds: $0.milliseconds) }, shards: shards)
             try restoration.requireAllShards(otherwise: "Nothing was made.")
             let total = try source.reader.rowCountMax()
-            try restoration.write(to: folder) { progress($0, total) }
+            let checkpoints = FirstCheckpoints(kinds: KindRuntime.withForms(kinds + SystemKinds.all))
+            try restoration.write(to: folder, checkpoints, progress: { progress($0, total) })
         } catch {
             throw discard(folder, after: error)
         }

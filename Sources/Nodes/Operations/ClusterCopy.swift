@@ -274,7 +274,7 @@ struct ClusterCopy {
             var batch = WriteBatch()
             // No node has this number, so the copy cannot be used as a node's folder.
             batch.adoptCluster(cut.cluster, node: NodeID(.max), name: "backup")
-            try file.write(batch)
+            try file.writeCopy(batch)
         }
         let members = [cut.coordinator] + cut.directoryMembers.filter { $0 != cut.coordinator }
         try await copy(
@@ -314,7 +314,7 @@ struct ClusterCopy {
             if let states, !log.isTrimmed { log.batch.checkpoint(log.group, at: states.point, states.state) }
             // A node may have failed after some of the entries before its checkpoint.
             log.batch.stage(log.group, nil)
-            try file.write(log.batch)
+            try file.writeCopy(log.batch)
             log.batch.removeAll()
             begun[log.group] = log
             return
@@ -350,7 +350,7 @@ struct ClusterCopy {
         let start = try await checkpoint(of: group, on: node, through: end)
         let replica = try await cluster.replicaStatus(of: group, on: node)
         if replica.committed > before.committed { isThrottled = true }
-        try file.write(log.batch)
+        try file.writeCopy(log.batch)
         log.batch.removeAll()
         var batch = WriteBatch()
         // Another node may have sent some entries.
@@ -376,7 +376,7 @@ struct ClusterCopy {
             }
         }
         batch.startLog(group, after: start)
-        try file.write(batch)
+        try file.writeCopy(batch)
         (log.isTrimmed, log.next, log.checksum) = (true, start.point.index.next, start.point.checksum)
     }
 
@@ -413,7 +413,7 @@ struct ClusterCopy {
 
     private func writeIfFull(_ batch: inout WriteBatch) throws {
         guard batch.payloadBytes >= JournalFile.copyBatchBytes else { return }
-        try file.write(batch)
+        try file.writeCopy(batch)
         batch.removeAll()
     }
 

@@ -18,6 +18,8 @@ package struct Importer {
         package var entries = 0
         /// Handlers that were paused, and still are; nil for none.
         package var pausedEffects: [String]?
+        /// As in a restore's summary.
+        package var withoutStates: [String]?
     }
 
     private let name: String
@@ -31,9 +33,12 @@ package struct Importer {
     package init(name: String) { self.name = name }
 
     /// - Parameter folder: must not exist.
-    package mutating func write(_ lines: inout LineSource, to folder: String, progress: (Int64) -> Void) throws {
+    package mutating func write(
+        _ lines: inout LineSource, to folder: String, _ checkpoints: FirstCheckpoints = FirstCheckpoints(),
+        verifying: @escaping OperationProgress = { _, _ in }, progress: (Int64) -> Void
+    ) throws {
         let kinds = try header(&lines)
-        try NewCluster.make(in: folder) { file, cluster in
+        summary.withoutStates = try NewCluster.make(in: folder, checkpoints, verifying: verifying) { file, cluster in
             summary.cluster = cluster.description
             do {
                 directory = try NewCluster.write(
@@ -125,7 +130,7 @@ package struct Importer {
         for record in directory.shards where !done.contains(record.name) {
             var batch = WriteBatch()
             batch.createGroup(record.newGroup)
-            try file.write(batch)
+            try file.writeCopy(batch)
         }
         while let more = try lines.next() {
             guard more.isEmpty else { throw invalid(lines, "there is text after the last line") }
@@ -241,7 +246,7 @@ private struct ShardImporter {
         let (group, last) = (shard.group, log.next.previous)
         batch.hardState(group, term: term, vote: nil)
         if last > .zero, !isBeforeCheckpoint { batch.commit(group, last) }
-        try file.write(batch)
+        try file.writeCopy(batch)
         batch.removeAll()
     }
 }

@@ -17,10 +17,16 @@ enum NewCluster {
     /// Creates a journal, lets `fill` write it, closes it, and verifies it.
     ///
     /// - Parameter folder: must not exist.
-    static func make(in folder: String, _ fill: (JournalFile, UniqueID) throws -> Void) throws {
+    /// - Returns: the kinds with long logs for which `checkpoints` has no code; nil for none.
+    static func make(
+        in folder: String, _ checkpoints: FirstCheckpoints, verifying: @escaping OperationProgress,
+        _ fill: (JournalFile, UniqueID) throws -> Void
+    ) throws -> [String]? {
         let file = try JournalFile.openRecovered(directory: folder)
+        let absent: [String]
         do {
             try fill(file, UniqueID.random())
+            absent = try checkpoints.write(to: file, in: folder)
             try file.close()
         } catch {
             try? file.close()
@@ -28,10 +34,12 @@ enum NewCluster {
         }
         let made = try JournalReader(directory: folder)
         defer { made.close() }
-        let found = try made.verify()
+        let total = try made.rowCountMax()
+        let found = try made.verify { verifying($0, total) }
         guard found.isSound else {
             throw OperationFailure.corrupt("the new journal failed verification: \(found.problems[0])")
         }
+        return absent.isEmpty ? nil : absent
     }
 
     /// Writes a directory with one member and these kinds.
@@ -165,6 +173,13 @@ extension JournalFile {
     /// Payload bytes that a copy reads, or writes in one transaction.
     static let copyBatchBytes = 4 << 20
 
+    /// Writes a batch of a long copy. The WAL would otherwise grow to the size of the whole file, and slow down each
+    /// read of a page.
+    package func writeCopy(_ batch: WriteBatch) throws(JournalError) {
+        try write(batch)
+        try copyWAL(isIdle: false)
+    }
+
     /// Opens a journal, ready for writing.
     package static func openRecovered(directory: String, options: JournalOptions = JournalOptions()) throws
         -> JournalFile
@@ -186,7 +201,9 @@ extension JournalReader {
         let last = last ?? replica.lastIndex
         var next = first
         while next <= last {
-            let batch = try entries(replica.group, from: next, through: last, bytesMax: JournalFile.copyBatchBytes)
+            // Entries without a payload count for no bytes.
+            let through = min(last, next + 65_535)
+            let batch = try entries(replica.group, from: next, through: through, bytesMax: JournalFile.copyBatchBytes)
                 .entries
             guard let end = batch.last else {
                 // A running node may have replaced entries that were not committed.

@@ -42,6 +42,8 @@ package struct Restoration {
         package var pausedEffects: [String]?
         /// Shards that were pinned to a node of the old cluster; nil for none.
         package var unpinned: [String]?
+        /// Kinds whose states the first start must make, as this program lacks their code; nil for none.
+        package var withoutStates: [String]?
 
         /// Names the receiver, and when the message arrived in the old cluster.
         package struct LostMessage: Encodable, Equatable {
@@ -74,11 +76,16 @@ package struct Restoration {
     private let kinds: [KindRecord]
     private var splitter: ShardSplitter
     private var entriesRead: Int64 = 0
+    private let surveying: OperationProgress
 
-    /// - Parameter shards: new numbers of shards, by kind.
+    /// - Parameters:
+    ///   - shards: new numbers of shards, by kind.
+    ///   - surveying: counts the shards in the passes that `until` and `shards` need before the copy.
     package init(
-        _ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil, shards: [String: Int] = [:]
+        _ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil, shards: [String: Int] = [:],
+        surveying: @escaping OperationProgress = { _, _ in }
     ) throws {
+        self.surveying = surveying
         self.source = source
         self.erasures = erasures
         if erasures != nil { summary.erased = 0 }
@@ -93,9 +100,8 @@ package struct Restoration {
         for shard in try source.shards() where shard.group != .directory { replicas[shard.shard] = shard }
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
-        points =
-            try until.map { try Self.points(of: replicas.values.sorted { $0.group < $1.group }, in: source, until: $0) }
-            ?? [:]
+        let sorted = replicas.values.sorted { $0.group < $1.group }
+        points = try until.map { try Self.points(of: sorted, in: source, until: $0, surveying) } ?? [:]
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
         let pinned = old.shards.filter { $0.pinnedLeader != nil }
@@ -128,12 +134,13 @@ package struct Restoration {
     private static func text(_ time: WallTime) -> String { Timestamp.iso8601(milliseconds: time.milliseconds) }
 
     /// - Throws: `.refused`, with the earliest possible moment, if a shard was trimmed after the requested one.
-    private static func points(of replicas: [ShardStatus], in source: JournalReader, until: WallTime) throws
-        -> [GroupID: RestorePoint]
-    {
+    private static func points(
+        of replicas: [ShardStatus], in source: JournalReader, until: WallTime, _ progress: OperationProgress
+    ) throws -> [GroupID: RestorePoint] {
         var points: [GroupID: RestorePoint] = [:]
         var trimmed: [ShardStatus] = []
         for replica in replicas {
+            progress(Int64(points.count), Int64(replicas.count))
             let isTrimmed = replica.firstIndex > LogIndex(1)
             if isTrimmed { trimmed.append(replica) }
             let start = isTrimmed ? try source.checkpoint(of: replica.group)?.point.index : nil
@@ -153,9 +160,12 @@ package struct Restoration {
     /// - Parameters:
     ///   - folder: must not exist.
     ///   - progress: called now and then with the number of the source's entries that are copied.
-    package mutating func write(to folder: String, progress: (Int64) -> Void = { _ in }) throws {
+    package mutating func write(
+        to folder: String, _ checkpoints: FirstCheckpoints = FirstCheckpoints(),
+        verifying: @escaping OperationProgress = { _, _ in }, progress: (Int64) -> Void = { _ in }
+    ) throws {
         if summary.multiplied != nil { try surveyWork() }
-        try NewCluster.make(in: folder) { file, cluster in
+        summary.withoutStates = try NewCluster.make(in: folder, checkpoints, verifying: verifying) { file, cluster in
             summary.cluster = cluster.description
             let new = try NewCluster.write(
                 to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects, after: old)
@@ -168,7 +178,8 @@ package struct Restoration {
 
     /// Any shard may have messages for a multiplied kind.
     private mutating func surveyWork() throws {
-        for shard in old.shards {
+        for (number, shard) in old.shards.enumerated() {
+            surveying(Int64(number), Int64(old.shards.count))
             guard let replica = replicas[shard.name] else { continue }
             let start = replica.firstIndex > LogIndex(1) ? try source.checkpoint(of: replica.group) : nil
             var work = try splitter.beginSurvey(of: shard.id, from: start?.state)
@@ -221,7 +232,7 @@ package struct Restoration {
     ) throws {
         var (copies, batch) = (copies, WriteBatch())
         for copy in copies { batch.createGroup(copy.shard.newGroup) }
-        try file.write(batch)
+        try file.writeCopy(batch)
         guard let replica = replicas[shard.name] else { return }
         // A log that does not begin with entry 1 needs its checkpoint.
         let isTrimmed = replica.firstIndex > LogIndex(1)
@@ -254,7 +265,7 @@ package struct Restoration {
                 let (group, number) = (copies[position].shard.group, copies[position].shard.number)
                 var batch = WriteBatch()
                 batch.stage(group, entries: copies[position].log.retain(split.map { $0.content(in: number) }))
-                try file.write(batch)
+                try file.writeCopy(batch)
             }
             count(read, in: copies, progress)
         }
@@ -264,7 +275,7 @@ package struct Restoration {
             own.state = try splitter.split(start.state, of: shard, for: copies[position].shard.number)
             own = hasEntries ? copies[position].log.rebased(own) : copies[position].log.begin(after: own)
             batch.startLog(copies[position].shard.group, after: own)
-            try file.write(batch)
+            try file.writeCopy(batch)
         }
     }
 
@@ -318,7 +329,7 @@ package struct Restoration {
         var batch = WriteBatch()
         batch.append(copy.shard.group, entries)
         batch.commit(copy.shard.group, entries.last!.index)
-        try file.write(batch)
+        try file.writeCopy(batch)
     }
 
     private mutating func copy(
@@ -330,7 +341,7 @@ package struct Restoration {
             var due: WholeCheckpoint?
             let passed = read.map { entry in
                 let payload = eraser.pass(entry)
-                // A checkpoint with erased entities is not written: the node makes its own when it starts.
+                // A checkpoint with erased entities is not written: `FirstCheckpoints` or the node makes one.
                 if checkpoint?.point.index == entry.index, !eraser.hasChanged { due = checkpoint }
                 return entry.with(payload: payload)
             }
@@ -357,7 +368,7 @@ package struct Restoration {
         batch.append(group, entries)
         batch.commit(group, copy.log.next.previous)
         if let due { batch.checkpoint(group, at: due.point, due.state) }
-        try file.write(batch)
+        try file.writeCopy(batch)
     }
 }
 

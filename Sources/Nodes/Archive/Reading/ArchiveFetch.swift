@@ -136,6 +136,7 @@ private struct Excerpt {
         }
         try file.write(groups)
         try file.writeExcerpt(logs)
+        try file.copyWAL(isIdle: false)
         result.entries += logs.reduce(0) { $0 + $1.entries.count }
     }
 

@@ -186,7 +186,7 @@ private struct JournalDraft {
             batch.hardState(run.group, term: log.term, vote: nil)
             logs[run.group] = log
         }
-        try file.write(batch)
+        try file.writeCopy(batch)
     }
 
     private mutating func note(_ entry: Entry, of group: GroupID, in log: inout Log) {
@@ -226,7 +226,7 @@ private struct JournalDraft {
             batch.append(group, erasures)
             batch.commit(group, erasures.last?.index ?? end)
         }
-        try file.write(batch)
+        try file.writeCopy(batch)
         return (ends, counts)
     }
 

@@ -90,13 +90,15 @@ extension ClusterOperator {
     }
 
     /// Erases the entities that were counted. The act is recorded first, as the process may not live to its end.
-    package func erase(_ erasure: BulkErasure, of kind: String, until reasonToStop: () -> String?) async
+    package func erase(
+        _ erasure: BulkErasure, of kind: String, progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?
+    ) async
         -> BulkErasure.Report
     {
         if erasure.count > 0 {
             await audit("erase", "up to \(counted(erasure.count, "entity", "entities")) of \(kind)")
         }
-        return await erasure.erase(until: reasonToStop)
+        return await erasure.erase(progress: progress, until: reasonToStop)
     }
 
     /// Retries all parked items, or those of a kind or a handler, and returns their number.

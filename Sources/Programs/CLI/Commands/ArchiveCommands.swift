@@ -100,7 +100,7 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         let archive = try await Archive.open(try store.location(from).open())
-        let status = try await archive.status()
+        let status = try await output.whileWaiting("listing") { try await archive.status() }
         let size = "\(grouped(status.bytes >> 10)) KiB"
         var lines = ["\(from): cluster \(status.cluster), \(counted(status.objects, "object")), \(size)"]
         for (offset, moments) in status.histories.enumerated() {

@@ -217,7 +217,11 @@ struct JournalRestore: AsyncParsableCommand {
         try requireCluster(try reader.identity().cluster)
         try Restoration.check(shards: shards, in: reader)
         _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
-        var restoration = try Restoration(reader, until: until, erasures: try erasures.map(Self.list), shards: shards)
+        let surveying = ProgressBar("reading", .count("shards"), isQuiet: output.json)
+        defer { surveying.end() }
+        var restoration = try Restoration(
+            reader, until: until, erasures: try erasures.map(Self.list), shards: shards, surveying: surveying.show)
+        surveying.end()
         if !partial {
             try restoration.requireAllShards(
                 otherwise: "Restore the backup of a node that had them all, or give --partial to start them empty.")
@@ -227,7 +231,9 @@ struct JournalRestore: AsyncParsableCommand {
         if !output.json { leftOut(restoration.summary).forEach(StandardError.line) }
         let total = try reader.rowCountMax()
         try output.withProgress("restoring") { bar in
-            try restoration.write(to: draft) { bar.show($0, of: total) }
+            try restoration.write(
+                to: draft, output.firstCheckpoints, verifying: ProgressBar("verifying", isQuiet: output.json).show,
+                progress: { bar.show($0, of: total) })
         }
         return restoration.summary
     }
@@ -320,15 +326,30 @@ struct JournalRestore: AsyncParsableCommand {
         }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
         if let shards = summary.unpinned { StandardOutput.line("No longer pinned to a node: \(Problem.list(shards))") }
-        for line in dryRun ? [] : Self.nextSteps(data, paused: summary.pausedEffects) { StandardOutput.line(line) }
+        guard !dryRun else { return }
+        for line in Self.nextSteps(data, paused: summary.pausedEffects, withoutStates: summary.withoutStates) {
+            StandardOutput.line(line)
+        }
     }
 
     /// The last lines of a restore or import.
-    static func nextSteps(_ data: String, paused: [String]?) -> [String] {
+    static func nextSteps(_ data: String, paused: [String]?, withoutStates: [String]?) -> [String] {
         let program = Program.current.name
-        return (paused ?? []).map { "The effects of \($0) stay paused until: \(program) effects resume \($0)" } + [
+        let absent = withoutStates.map { kinds in
+            "This program lacks \(Problem.list(kinds)), so the first start replays all their entries in memory. If that "
+                + "is too much, run this command again with the application's program."
+        }
+        let effects = (paused ?? []).map { "The effects of \($0) stay paused until: \(program) effects resume \($0)" }
+        return (absent.map { [$0] } ?? []) + effects + [
             "The node is named node-1; --name does not change that.", "Start it with: \(program) node --data \(data)",
         ]
+    }
+}
+
+extension OutputOptions {
+    /// For a restore or import, with this program's kinds.
+    var firstCheckpoints: FirstCheckpoints {
+        FirstCheckpoints(kinds: Verification.kinds, progress: ProgressBar("replaying", isQuiet: json).show)
     }
 }
 

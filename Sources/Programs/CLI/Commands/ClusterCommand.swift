@@ -92,9 +92,11 @@ struct ClusterWait: AsyncParsableCommand {
 
     func run() async throws {
         let end = ContinuousClock.now + cluster.longLimit
-        let up = try await cluster.withCluster(within: cluster.longLimit) { cluster in
-            if settled { return try await cluster.waitUntilSettled(members: members, timeout: end - .now) }
-            return try await cluster.waitFor(members: members, timeout: end - .now)
+        let up = try await output.whileWaiting("waiting") {
+            try await cluster.withCluster(within: cluster.longLimit) { cluster in
+                if settled { return try await cluster.waitUntilSettled(members: members, timeout: end - .now) }
+                return try await cluster.waitFor(members: members, timeout: end - .now)
+            }
         }
         output.show(["up": up], text: "\(counted(up, "member is", "members are")) up")
     }
@@ -128,10 +130,17 @@ struct ClusterMove: AsyncParsableCommand {
             guard let target else {
                 return output.show(Moved(shard: shard), text: "\(shard) is unpinned: the cluster chooses its owner")
             }
+            let bar = ProgressBar("copying", isQuiet: output.json)
             let hasMoved = await waitUntil(within: end - .now, every: .milliseconds(50)) {
                 let status = try? await cluster.status(timeout: .seconds(2))
-                return status?.shards.first { $0.group == group }?.owner == target.id
+                let state = status?.shards.first { $0.group == group }
+                if bar.isShown, let total = state?.commit {
+                    let replica = try? await cluster.replicaStatus(of: group, on: target.id, timeout: .seconds(2))
+                    bar.show(Int64(clamping: replica?.committed.rawValue ?? 0), of: Int64(clamping: total.rawValue))
+                }
+                return state?.owner == target.id
             }
+            bar.end()
             guard hasMoved else {
                 throw CommandFailure(
                     .outcomeUnknown, "unfinished",
@@ -175,10 +184,18 @@ struct ClusterRemove: AsyncParsableCommand {
             try await LocalOperator(cluster: cluster, timeout: end - .now).remove(target.id)
             let obstacle = Self.obstacle(to: target.id, status)
             if let obstacle, !output.json { StandardError.line("Waiting: \(obstacle)") }
+            let bar = ProgressBar("moving", .count("replicas"), isQuiet: output.json)
+            func replicas(in status: ClusterStatus) -> Int64 {
+                Int64(status.shards.count { $0.voters.contains(target.id) })
+            }
             let isRemoved = await waitUntil(within: end - .now, every: .milliseconds(50)) {
+                if bar.isShown, let latest = try? await cluster.status(timeout: .seconds(2)) {
+                    bar.show(replicas(in: status) - replicas(in: latest), of: replicas(in: status))
+                }
                 let map = try? await cluster.clusterMap(timeout: .seconds(2))
                 return map?.members.first { $0.id == target.id }?.status == .removed
             }
+            bar.end()
             guard isRemoved else {
                 let latest = try? await cluster.status(timeout: .seconds(2))
                 let advice =

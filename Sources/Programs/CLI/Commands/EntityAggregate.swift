@@ -36,7 +36,7 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         let values: ListQuery = [.sum: sum, .min: min, .max: max].compactMapValues { $0 }
-        let result = try await cluster.aggregate(values, of: kind, filter)
+        let result = try await output.whileWaiting("scanning") { try await cluster.aggregate(values, of: kind, filter) }
         let cells = [
             count || values.isEmpty ? "\(result.count)" : nil, result.sum?.description, result.min?.description,
             result.max?.description,
@@ -56,7 +56,9 @@ struct CounterSum: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let result = try await cluster.aggregate([.sum: "balance"], of: Counter.kind, filter)
+        let result = try await output.whileWaiting("scanning") {
+            try await cluster.aggregate([.sum: "balance"], of: Counter.kind, filter)
+        }
         output.show(result, text: "\(result.sum ?? 0)")
     }
 }

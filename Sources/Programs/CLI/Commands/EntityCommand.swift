@@ -228,7 +228,9 @@ struct EntityRebuild: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let document = try await cluster.act { try await $0.rebuild(id, of: kind) }
+        let document = try await output.whileWaiting("rebuilding") {
+            try await cluster.act { try await $0.rebuild(id, of: kind) }
+        }
         let nodes = "\(document.nodes.count == 1 ? "node" : "nodes") \(document.nodes.listed)"
         let pending = document.pending.map { "node \($0.node) \(Printable.text($0.reason))" }
         output.show(document, lines: ["\(counted(document.entities, "state")) rebuilt on \(nodes)"] + pending)

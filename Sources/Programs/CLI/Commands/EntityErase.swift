@@ -70,7 +70,9 @@ struct EntityErase: AsyncParsableCommand {
                 try await acting.cluster.requireFinalized(for: "an erasure with --request-id", timeout: acting.timeout)
             }
             do {
-                return try await acting.erase(id, of: kind, key: key, patience: patience)
+                return try await output.whileWaiting("erasing") {
+                    try await acting.erase(id, of: kind, key: key, patience: patience)
+                }
             } catch let failure as Failure where failure.code == .outcomeUnknown {
                 throw CommandFailure(unknown: failure, requestID: key)
             }
@@ -91,8 +93,10 @@ struct EntityErase: AsyncParsableCommand {
         for (parameter, text) in filter.query { try parameter.require(text) }
         try await cluster.act { acting in
             let questions = try await acting.questions(about: kind)
-            let erasure = try await questions.prepareErasure(
-                prefix: filter.prefix ?? "", where: filter.condition ?? "", expecting: count)
+            let erasure = try await output.whileWaiting("counting") {
+                try await questions.prepareErasure(
+                    prefix: filter.prefix ?? "", where: filter.condition ?? "", expecting: count)
+            }
             let matches = counted(erasure.count, "entity matches", "entities match")
             guard yes || erasure.count == 0 else {
                 throw CommandFailure.usage(
@@ -103,7 +107,11 @@ struct EntityErase: AsyncParsableCommand {
             // A signal waits for the erasures under way, so that the numbers are true.
             let stop = StopSignal()
             let signals = Task { await Interruption.handle { _ in stop.receive() } }
-            let report = await acting.erase(erasure, of: kind) { stop.isReceived ? "it was interrupted" : nil }
+            let bar = ProgressBar("erasing", .count("entities"), isQuiet: output.json)
+            let report = await acting.erase(
+                erasure, of: kind, progress: { bar.show(Int64($0), of: Int64(erasure.count)) },
+                until: { stop.isReceived ? "it was interrupted" : nil })
+            bar.end()
             signals.cancel()
             output.show(report, text: Self.summary(of: report))
             if let reason = report.unfinished {
@@ -112,7 +120,7 @@ struct EntityErase: AsyncParsableCommand {
                     ? CommandFailure(.outcomeUnknown, "outcome-unknown", message)
                     : CommandFailure(.unavailable, "failed", message)
             }
-            if wait { try await waitUntilWiped(report, questions) }
+            if wait { try await output.whileWaiting("wiping") { try await waitUntilWiped(report, questions) } }
         }
     }
 

@@ -76,7 +76,10 @@ struct JournalImport: ParsableCommand {
         var importer = Importer(name: from ?? "standard input")
         try NewFolder(data, for: "import").fill { folder in
             try output.withProgress("importing", .bytes) { bar in
-                try importer.write(&lines, to: folder.draft) { bar.show($0, of: size.map(Int64.init)) }
+                try importer.write(
+                    &lines, to: folder.draft, output.firstCheckpoints,
+                    verifying: ProgressBar("verifying", isQuiet: output.json).show,
+                    progress: { bar.show($0, of: size.map(Int64.init)) })
             }
             try folder.moveIntoPlace()
         }
@@ -85,7 +88,7 @@ struct JournalImport: ParsableCommand {
         output.show(
             summary,
             lines: ["\(data): \(entries) of \(counted(summary.shards, "shard")), as cluster \(summary.cluster)"]
-                + JournalRestore.nextSteps(data, paused: summary.pausedEffects))
+                + JournalRestore.nextSteps(data, paused: summary.pausedEffects, withoutStates: summary.withoutStates))
     }
 }
 

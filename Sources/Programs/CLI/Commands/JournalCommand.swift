@@ -231,7 +231,14 @@ struct JournalCompact: ParsableCommand {
         var options = JournalOptions()
         options.createsFile = false
         let file = try JournalFile.openRecovered(directory: journal.data, options: options)
-        let found = try output.withProgress("verifying") { bar in try file.compact { bar.show($0, of: nil) } }
+        let copying = WaitingLine("copying", isQuiet: output.json)
+        defer { copying.end() }
+        let found = try output.withProgress("verifying") { bar in
+            try file.compact { entries in
+                copying.end()
+                bar.show(entries, of: nil)
+            }
+        }
         output.show(
             Compacted(
                 path: journal.data, bytesBefore: found.bytesBefore, bytesAfter: found.bytesAfter,

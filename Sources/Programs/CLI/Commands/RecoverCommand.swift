@@ -39,7 +39,9 @@ struct ClusterRecover: AsyncParsableCommand {
                     ? "This recovery has begun. Run it again with --yes to finish it."
                     : "Nothing was changed. Stop \(nodes) for good, then run this again with --yes.")
         }
-        let done = try await recovery.run(source: OperatorAct.localSource, timeout: cluster.longLimit)
+        let done = try await output.whileWaiting("recovering") {
+            try await recovery.run(source: OperatorAct.localSource, timeout: cluster.longLimit)
+        }
         if !output.json, done.record != plan.record {
             StandardOutput.line("The logs grew before they were frozen. This is what was done:")
             Report(done).print()

@@ -68,9 +68,9 @@ enum Printable {
 final class ProgressBar: Sendable {
     private let label: String
     private let unit: Unit
-    private let isShown: Bool
-    private let begun = ContinuousClock.now
-    private let lastShown = Mutex<ContinuousClock.Instant?>(nil)
+    let isShown: Bool
+    /// From the first update on, as a bar may be made long before its step begins.
+    private let shown = Mutex<(first: ContinuousClock.Instant, last: ContinuousClock.Instant)?>(nil)
 
     enum Unit: Sendable {
         case bytes
@@ -103,12 +103,12 @@ final class ProgressBar: Sendable {
     func show(_ done: Int64, of total: Int64?) {
         guard isShown else { return }
         let now = ContinuousClock.now
-        let isDue = lastShown.withLock { last in
-            if let last, now - last < Self.interval { return false }
-            last = now
-            return true
+        let begun: ContinuousClock.Instant? = shown.withLock { shown in
+            if let shown, now - shown.last < Self.interval { return nil }
+            shown = (shown?.first ?? now, now)
+            return shown?.first
         }
-        guard isDue else { return }
+        guard let begun else { return }
         StandardError.write("\r" + Self.line(label, unit, done, of: total, after: now - begun) + "\u{1B}[K")
     }
 
