@@ -26,11 +26,11 @@ def accepts(port):
         return connection.connect_ex(("127.0.0.1", port)) == 0
 
 
-def wait_until(what, condition, pause=0.02):
-    end = time.monotonic() + 60
+def wait_until(what, condition, pause=0.02, seconds=60):
+    end = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > end:
-            raise RuntimeError(f"waited a minute for {what}")
+            raise RuntimeError(f"waited {seconds:,} s for {what}")
         time.sleep(pause)
 
 
@@ -72,6 +72,10 @@ class Process(subprocess.Popen):
         except subprocess.TimeoutExpired:
             self.kill()
             self.wait()
+
+    def seconds(self) -> float:
+        """Its processor time so far."""
+        return sum(map(int, pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[11:13])) / TICKS
 
     def figure(self, file, field):
         return int(re.search(rf"^{field}:\s*(\d+)", pathlib.Path(f"/proc/{self.pid}/{file}").read_text(), re.M)[1])

@@ -2,26 +2,15 @@
 
 import json
 import shutil
-import time
-from collections.abc import Callable
 from pathlib import Path
 
-from processes import Process, output_of, timed
+from processes import Process, output_of, timed, wait_until
 from report import Run
 from systems import Holdfast
 
 OLD_SHARDS, NEW_SHARDS = 10, 40
 ARCHIVE_DELAY_SECONDS = 15
 PATIENCE_SECONDS = 3_600
-
-
-def _await(what: str, condition: Callable[[], object]) -> None:
-    """Like `wait_until`, for what takes minutes."""
-    end = time.monotonic() + PATIENCE_SECONDS
-    while not condition():
-        if time.monotonic() > end:
-            raise RuntimeError(f"waited an hour for {what}")
-        time.sleep(0.25)
 
 
 def _connection(node: Holdfast) -> list[object]:
@@ -48,7 +37,7 @@ def _archive(node: Holdfast, folder: Path) -> None:
     address = f"127.0.0.1:{node.ports[0][0]}"
     archiver = Process([node.program, "archive", "run", "--to", folder, "--connect", address], node.folder / "archiver")
     try:
-        _await("the archive", is_complete)
+        wait_until("the archive", is_complete, 0.25, PATIENCE_SECONDS)
     finally:
         archiver.stop()
 
@@ -58,7 +47,7 @@ def _go_on(run: Run, node: Holdfast, name: str, source: Path, total: int) -> flo
 
     def start() -> None:
         node.spawn(node.program, "node", "--data", node.data, "--listen", f"127.0.0.1:{node.ports[0][0]}")
-        _await("the restored node", lambda: "ready" in node.processes[0].check().splitlines())
+        wait_until("its start", lambda: "ready" in node.processes[0].check().splitlines(), 0.25, PATIENCE_SECONDS)
         if (found := _total(node)) != total:
             raise RuntimeError(f"the counters sum to {found:,} instead of {total:,}")
 

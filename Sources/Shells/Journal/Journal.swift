@@ -262,7 +262,7 @@ public struct JournalOptions: Sendable {
     /// The positions in a run of the index by entity. A search looks into each run, and scans the rows after the last.
     var rowsPerIndexRun: Int64 = 131_072
     /// The rows that one step adds to that index.
-    var indexRowsPerStep = 1_024
+    package var indexRowsPerStep = 1_024
     /// The UUID of a new file; random if nil.
     public var fileID: UniqueID?
     /// Identifies the process that opens the file; stored with each start (`FileIdentity.starts`).

@@ -6,19 +6,24 @@ import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
 
-/// Gives a node many idempotency keys, and sends it commands with new ones, for tools/measure.
+/// For tools/measure: gives a node many idempotency keys or a long history, and sends it commands with new keys.
 @main struct BenchKeys {
     private static let (entityCount, callers) = (1_000, 256)
-    private static let usage = "usage: BenchKeys fill FOLDER KEYS | load ADDRESS SECONDS | recall ADDRESS KEYS"
+    private static let usage =
+        "usage: BenchKeys fill FOLDER KEYS | age FOLDER EVENTS ENTITIES | load ADDRESS SECONDS | recall ADDRESS KEYS"
 
     static func main() async {
         do {
             let words = CommandLine.arguments.dropFirst()
-            guard words.count == 3, let number = Int(words[3]), number > 0 else { throw Failure(.malformed, usage) }
-            switch words[1] {
-            case "fill": try fill(words[2], keys: number)
-            case "load": try await load(words[2], seconds: number)
-            case "recall": try await recall(words[2], keys: number)
+            let numbers = words.dropFirst(2).map { Int($0) ?? 0 }
+            guard numbers.allSatisfy({ $0 > 0 }) else { throw Failure(.malformed, usage) }
+            switch (words.first, numbers.count) {
+            case ("fill", 1): try fill(words[2], keys: numbers[0])
+            case ("age", 2):
+                var journal = try AgedJournal(words[2], events: numbers[0], entities: numbers[1])
+                try journal.write()
+            case ("load", 1): try await load(words[2], seconds: numbers[0])
+            case ("recall", 1): try await recall(words[2], keys: numbers[0])
             default: throw Failure(.malformed, usage)
             }
         } catch {

@@ -76,7 +76,7 @@ public final class JournalFile {
     /// The file's `user_version`.
     var version: Int
     /// Whether the cluster's format floor rules out that an earlier release opens the file again.
-    var mayUseNewestSchema = false
+    package var mayUseNewestSchema = false
     /// `nextPosition` when a batch last gave the index by entity its turn.
     var indexPacedAt: Int64 = 0
 
