@@ -117,6 +117,17 @@ import Testing
         #expect(try problems(log.folder) == [])
     }
 
+    @Test func `the index takes no transactions of its own while batches keep it up to date`() throws {
+        let log = try IndexedLog()
+        try log.append(names(30))
+        try log.append(names(6))
+        let frames = log.file.connection.walFrames
+        #expect(try log.file.continueIndex())
+        #expect(log.file.connection.walFrames == frames)
+        #expect(try log.file.continueIndex())
+        #expect(log.file.connection.walFrames > frames)
+    }
+
     @Test func `the index waits while the disk is nearly full`() throws {
         let log = try IndexedLog(isAllowed: false)
         try log.append(names(50))

@@ -9,10 +9,11 @@ extension JournalFile {
             && (options.files.freeBytes(directory) ?? .max) / 2 >= options.reserveBytes
     }
 
-    /// Takes a step in a transaction of its own.
+    /// Takes a step in a transaction of its own, unless batches have taken one since the last call and are keeping up.
     /// - Returns: false if there is none.
     func continueIndex() throws(JournalError) -> Bool {
         guard isIndexDue else { return false }
+        if exchange(&hasBatchIndexed, with: false), !indexer.isFarBehind(flushedThrough) { return true }
         try transaction { () throws(JournalError) in try indexSteps(1) }
         return true
     }
@@ -23,7 +24,9 @@ extension JournalFile {
         let steps = (nextPosition - indexPacedAt) / Int64(max(1, options.indexRowsPerStep / 2))
         guard steps > 0 else { return }
         indexPacedAt = nextPosition
-        if isIndexDue { try indexSteps(min(steps, Self.indexStepsMax)) }
+        guard isIndexDue else { return }
+        try indexSteps(min(steps, Self.indexStepsMax))
+        hasBatchIndexed = true
     }
 
     /// In one transaction.

@@ -79,6 +79,8 @@ public final class JournalFile {
     package var mayUseNewestSchema = false
     /// `nextPosition` when a batch last gave the index by entity its turn.
     var indexPacedAt: Int64 = 0
+    /// Whether a batch has taken a step of that index since `continueIndex` last ran.
+    var hasBatchIndexed = false
 
     var failure: JournalError?
     private var watch: FolderWatch

@@ -3,7 +3,7 @@ import CHoldfastSQLite
 /// Writes the index by entity, one run of `journal` after the other, and removes rows that are deleted or overwritten.
 ///
 /// A run is read back, sorted in memory and appended in small steps. So a commit touches no page of the index at random,
-/// and an old journal gets its index in the same way as a new one. All calls but `isDue` need an open transaction.
+/// and an old journal gets its index in the same way as a new one. Changes need an open transaction.
 final class EntityIndexer {
     private let connection: Connection
     private let options: JournalOptions
@@ -48,10 +48,12 @@ final class EntityIndexer {
     // MARK: Adding runs
 
     /// Whether `step` has work.
-    /// - Parameter flushed: `file.flushed_through`. Later positions may be used again after a truncation.
+    /// - Parameter flushed: `file.flushed_through`; see `EntityIndex` for why later rows are left out.
     func isDue(through flushed: Int64) -> Bool {
         run != nil || isAbandoned || flushed - doneThrough >= options.rowsPerIndexRun
     }
+
+    func isFarBehind(_ flushed: Int64) -> Bool { flushed - doneThrough >= 2 * options.rowsPerIndexRun }
 
     /// Does about a millisecond of work.
     func step(through flushed: Int64) throws(JournalError) {
