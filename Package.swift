@@ -294,7 +294,8 @@ let package = Package(
 )
 
 /// Shared by the decoders' tests and the fuzzer.
-let decoders: [Target.Dependency] = core("HoldfastJournal", "HoldfastGateway", .httpTypes, .nioCore)
+let decoders: [Target.Dependency] = core(
+    "HoldfastArchive", "HoldfastCLI", "HoldfastJournal", "HoldfastGateway", .httpTypes, .nioCore)
 // The same folder is a test suite and, for tools/fuzz, a program with libFuzzer.
 if Context.environment["HOLDFAST_FUZZ"] == nil {
     package.targets.append(

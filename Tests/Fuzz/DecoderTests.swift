@@ -9,6 +9,7 @@ import Testing
     private func corpus(_ target: FuzzTarget) throws -> [[UInt8]] {
         let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent(
             "Corpus/\(target.rawValue)")
+        guard FileManager.default.fileExists(atPath: folder.path) else { return target.seeds }
         let files = try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted()
         return target.seeds + (try files.map { [UInt8](try Data(contentsOf: folder.appendingPathComponent($0))) })
     }
@@ -36,7 +37,10 @@ import Testing
         }
     }
 
-    @Test(arguments: FuzzTarget.allCases.filter { ![.json, .note, .positions, .frames, .connection].contains($0) })
+    /// In these, the start of a valid input can be valid itself.
+    private static let openEnded: Set<FuzzTarget> = [.json, .note, .positions, .frames, .connection, .load, .listing]
+
+    @Test(arguments: FuzzTarget.allCases.filter { !openEnded.contains($0) })
     func `no truncated message is accepted`(target: FuzzTarget) {
         for seed in target.seeds {
             for count in 0..<seed.count {

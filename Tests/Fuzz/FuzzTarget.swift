@@ -16,7 +16,7 @@ import NIOCore
 /// stored with checksums, must give the same bytes; other messages must give bytes with the same meaning.
 enum FuzzTarget: String, CaseIterable, Sendable {
     case frames, handshake, peer, request, response, entry, configuration, checkpoint, json, directory, positions, note,
-        connection, http
+        connection, http, batch, load, piece, erasures, listing
 
     struct Ambiguous: Error, CustomStringConvertible {
         var description: String
@@ -53,6 +53,11 @@ enum FuzzTarget: String, CaseIterable, Sendable {
             guard WALNote(line: note.line) == note else { throw Ambiguous(description: line) }
         case .connection: try FuzzedNode().take(bytes)
         case .http: try http(bytes)
+        case .batch: try batch(bytes)
+        case .load: try load(bytes)
+        case .piece: try piece(bytes)
+        case .erasures: try erasures(bytes)
+        case .listing: try listing(bytes)
         }
     }
 

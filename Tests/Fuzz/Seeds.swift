@@ -36,6 +36,11 @@ extension FuzzTarget {
         case .positions: [[3] + PositionCodec.encode([1, 2, 900]), [2] + PositionCodec.encode(hashes: [7, .max])]
         case .connection: Self.conversations
         case .http: Self.httpRequests
+        case .batch: Self.batches
+        case .load: Self.loadFiles
+        case .piece: Self.pieces
+        case .erasures: Self.erasureLists
+        case .listing: Self.listings
         case .note: [Array(WALNote(salt: 1 << 63, frames: 12).line.utf8)]
         }
     }
@@ -81,7 +86,7 @@ extension FuzzTarget {
         ]
     }
 
-    private static let records: [EntryRecord] = [
+    static let records: [EntryRecord] = [
         EntryRecord(
             entity: Array("alice".utf8), firstRevision: 4, events: Array(#"[{"incremented":{"by":1}}]"#.utf8),
             request: .session(SessionRequest(client: .max, opened: -1, number: 3, acknowledgedBelow: 2)),
