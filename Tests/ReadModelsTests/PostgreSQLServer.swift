@@ -1,10 +1,6 @@
 import Foundation
 import Testing
 
-#if canImport(Glibc)
-    import Glibc
-#endif
-
 /// A PostgreSQL server with an empty data folder, for one test. Stopped when it is deallocated.
 ///
 /// Its sessions begin with settings that a database or a role may well have, and none of them is the usual one.
@@ -66,7 +62,7 @@ final class PostgreSQLServer {
     /// Like a power cut.
     func kill() {
         guard let server else { return }
-        Glibc.kill(server.processIdentifier, SIGQUIT)
+        Foundation.kill(server.processIdentifier, SIGQUIT)
         server.waitUntilExit()
         self.server = nil
     }

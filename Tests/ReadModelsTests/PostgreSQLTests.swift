@@ -230,6 +230,12 @@ struct PostgreSQLTests {
         }
     }
 
+    #if canImport(Darwin)
+        private static let (idleOption, streamType) = (TCP_KEEPALIVE, SOCK_STREAM)
+    #else
+        private static let (idleOption, streamType) = (TCP_KEEPIDLE, Int32(SOCK_STREAM.rawValue))
+    #endif
+
     /// After how long the system asks a silent peer of this process's connections whether it is there.
     private func idleSeconds(ofConnectionsTo port: Int) -> [Int32] {
         (3..<1_024).compactMap { (file: Int32) -> Int32? in
@@ -242,13 +248,13 @@ struct PostgreSQLTests {
             else { return nil }
             var (isOn, idle, size) = (Int32(0), Int32(0), socklen_t(MemoryLayout<Int32>.size))
             getsockopt(file, SOL_SOCKET, SO_KEEPALIVE, &isOn, &size)
-            getsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPIDLE, &idle, &size)
+            getsockopt(file, Int32(IPPROTO_TCP), Self.idleOption, &idle, &size)
             return isOn == 0 ? 0 : idle
         }
     }
 
     private func freePort() throws -> Int {
-        let file = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let file = socket(AF_INET, Self.streamType, 0)
         defer { close(file) }
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
