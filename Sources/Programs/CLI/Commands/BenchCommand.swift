@@ -59,7 +59,7 @@ struct BenchCommand: AsyncParsableCommand {
 
     func run() async throws {
         let result = try await cluster.withCluster { cluster in
-            try await cluster.requireKind(kind, timeout: self.cluster.limit)
+            try await cluster.waitForKind(kind, timeout: self.cluster.limit)
             let load = BenchLoad(
                 cluster: cluster, work: BenchWork(kind: kind, name: command, payload: payload), callers: callers,
                 entities: BenchEntities(count: entities, usesEachOnce: once),

@@ -157,13 +157,20 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
 }
 
 extension Cluster {
-    /// The counters. Waits for a new node that serves already, but has not registered them yet.
+    /// Waits for a new node that serves already, but has not registered the kind yet.
+    func waitForKind(_ kind: String, timeout: Duration) async throws(Failure) {
+        do { try await requireKind(kind, timeout: timeout) } catch {
+            guard error.code == .unknownKind else { throw error }
+            // A coordinator that runs the kind has this request retried; any other refuses it.
+            _ = try await questions(about: kind, timeout: timeout)
+        }
+    }
+
     func counters(timeout: Duration) async throws(Failure) -> EntityCollection<Counter> {
         do { return try await entities(Counter.self, timeout: timeout) } catch {
             guard error.code == .unknownKind else { throw error }
         }
-        // A coordinator that runs the kind has this request retried; any other refuses it.
-        _ = try await questions(about: Counter.kind, timeout: timeout)
+        try await waitForKind(Counter.kind, timeout: timeout)
         return try await entities(Counter.self, timeout: timeout)
     }
 }
