@@ -30,6 +30,8 @@ public enum Migrations {
     package static let erasureRows = 8
     /// The same from its first row in `key_answers` on.
     package static let keyAnswers = 8
+    /// The same from its first checkpoint in slices on.
+    package static let stagedStates = 8
     /// The same from its first row in `index_runs` on.
     package static let entityIndex = 8
 

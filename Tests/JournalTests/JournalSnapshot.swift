@@ -37,6 +37,7 @@ struct JournalSnapshot: Equatable {
 extension JournalFile {
     /// Ends a journal like a power cut or `kill -9`.
     func kill() {
+        copier?.close()
         connection.close()
         lock.release()
     }

@@ -17,6 +17,105 @@ import Testing
         while life.cuts < Self.cuts / Self.runs { try life.next() }
         #expect(life.counts.filter { $0.value == 0 }.isEmpty, "seed \(life.seed): \(life.counts)")
     }
+
+    @Test(arguments: 1...runs)
+    func `a power cut within a sliced checkpoint or a copy of the WAL leaves one whole checkpoint`(run: Int) throws {
+        var lives = SlicingLives(seed: UInt64(run) &* 104_729)
+        for _ in 0..<Self.cuts / Self.runs { try lives.next() }
+        #expect(lives.cutsDuring == Set(SlicingLives.Activity.allCases), "seed \(lives.seed)")
+    }
+}
+
+/// The runs of a journal that writes checkpoints in slices and has a `WALCopier`, each ended by a power cut.
+private struct SlicingLives {
+    enum Activity: CaseIterable { case opening, staging, moving, copying, catchingUp }
+
+    let seed: UInt64
+    private var generator: RandomGenerator
+    private var (folder, disk, history) = (Folder(), FaultyDisk(), CheckpointHistory())
+    /// The last entry and the newest checkpoint that were reported as durable.
+    private var durable = (entry: LogIndex.zero, checkpoint: LogIndex.zero)
+    private var lives = 0
+    private var activity: Activity?
+    private(set) var cutsDuring: Set<Activity> = []
+
+    init(seed: UInt64) {
+        self.seed = seed
+        generator = RandomGenerator(seed: seed)
+    }
+
+    mutating func next() throws {
+        lives += 1
+        if lives % 10 == 0 {
+            (folder, disk, history, durable) = (Folder(), FaultyDisk(), CheckpointHistory(), (.zero, .zero))
+        }
+        do {
+            try live()
+        } catch {
+            try #require(disk.hasFailed, "seed \(seed), life \(lives): \(error)")
+            if let activity { cutsDuring.insert(activity) }
+        }
+        disk.fail(at: nil)
+        disk.cutPower(FaultyDisk.Cut.allCases.randomElement(using: &generator)!, seed: generator.next())
+    }
+
+    private mutating func live() throws {
+        var options = disk.options
+        (options.walIdleBytes, options.walBytesMax) = (40 << 10, 256 << 10)
+        activity = .opening
+        if lives % 4 == 0 { disk.fail(at: .random(in: 1...6, using: &generator), of: .syncs, isLasting: true, .dead) }
+        let file = try JournalFile.open(directory: folder.path, options: options)
+        defer { file.kill() }
+        let recovery = try file.recover()
+        disk.fail(at: nil)
+        try check(recovery, file)
+        file.copier = try WALCopier(path: file.path, options)
+        let calls: FaultyDisk.Calls = Bool.random(using: &generator) ? .syncs : .changes
+        disk.fail(
+            at: .random(in: 1...(calls == .syncs ? 40 : 400), using: &generator), of: calls, isLasting: true, .dead)
+        while true { try work(file) }
+    }
+
+    private mutating func check(_ recovery: Recovery, _ file: JournalFile) throws {
+        if recovery.groups.isEmpty {
+            try file.write(
+                batch {
+                    $0.createGroup(descriptor())
+                    $0.hardState(group1, term: Term(1), vote: nil)
+                })
+        }
+        let reader = try JournalReader(path: file.path, index: file.index, options: disk.options)
+        defer { reader.close() }
+        let (index, contents) = try CheckpointHistory.read(reader)
+        let (last, place) = (file.active(group1).last, Comment("seed \(seed), life \(lives)"))
+        #expect(last.index >= durable.entry && index >= durable.checkpoint, place)
+        #expect(contents == history.contents[index], place)
+        #expect(try Verifier(reader) { _ in }.run().problems == [], place)
+        (history.log.last, history.newest, durable) = (last, index, (last.index, index))
+    }
+
+    private mutating func work(_ file: JournalFile) throws {
+        activity = file.sliced.first?.isComplete == true ? .moving : .staging
+        if file.sliced.isEmpty {
+            let names = (0..<80).filter { _ in Bool.random(using: &generator) }.map { "e\($0)" }
+            let (entries, checkpoint) = history.changeInTwoBatches(names)
+            try file.write(entries)
+            try file.write(checkpoint)
+        } else if Bool.random(using: &generator) {
+            try file.write(history.entries(.random(in: 1...4, using: &generator)))
+        } else {
+            _ = try file.writeSlice()
+        }
+        durable = (history.log.last.index, file.sliced.isEmpty ? history.newest : durable.checkpoint)
+        // A copy begins some commits after its request, so that it does not reach the WAL's end.
+        if Bool.random(using: &generator) {
+            activity = .copying
+            file.copier?.run()
+            _ = try file.copier?.bytesAtRequest()
+        }
+        activity = .catchingUp
+        _ = try file.planWALCopy()
+    }
 }
 
 /// The successive runs of one journal, each ended by a fault.

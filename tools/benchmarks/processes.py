@@ -13,7 +13,8 @@ import time
 
 TICKS = os.sysconf("SC_CLK_TCK")
 # By the start of a thread's name; the first match counts.
-THREADS = {"loop": "node loops", "journal-write": "journal writers", "journal-": "readers", "NIO-ELT-": "HTTP"}
+THREADS = {"loop": "node loops", "journal-write": "journal writers", "journal-copy": "journal writers",
+           "journal-": "readers", "NIO-ELT-": "HTTP"}
 
 
 def free_ports(count):

@@ -103,6 +103,7 @@ public final class Engine {
     var unorderedKinds: Set<String> = []
     /// Whether the last checkpoint began ahead of its turn.
     var hasPreferredCheckpoint = false
+    var slicedCheckpoints = SlicedCheckpoints()
     var migrationBudget = MigrationBudget()
     var memoryBudget = MemoryBudget()
     private(set) var isStopping = false

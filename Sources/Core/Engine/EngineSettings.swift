@@ -72,8 +72,8 @@ public struct EngineSettings: Sendable {
     public var planInterval: Span = .milliseconds(200)
     /// A shard writes a checkpoint after this many entries.
     public var checkpointEntries = Checkpoints.Default.entries
-    /// A shard writes a checkpoint after this many changed entities. Other groups wait while their rows are written.
-    /// The more they are, the more of them share a page of the journal.
+    /// A shard writes a checkpoint after this many changed entities. The more they are, the more of them share a page
+    /// of the journal.
     public var checkpointEntities = Checkpoints.Default.entities
     /// A shard writes a checkpoint after this many bytes of changed state.
     public var checkpointBytes = Checkpoints.Default.bytes

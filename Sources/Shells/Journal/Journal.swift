@@ -6,9 +6,9 @@ public import HoldfastShards
 public import Logging
 import Synchronization
 
-/// A node's journal: one SQLite file and five threads. One writes; one reads for commands and followers; one does long
-/// reads such as feeds, digests and checkpoints; one searches for an entity's entries, so that no feed waits for that;
-/// one evaluates lists, whose conditions are written by clients.
+/// A node's journal: one SQLite file and six threads. One writes; one copies the WAL; one reads for commands and
+/// followers; one does long reads such as feeds, digests and checkpoints; one searches for an entity's entries, so that no
+/// feed waits for that; one evaluates lists, whose conditions are written by clients.
 ///
 /// Calls return at once. Answers arrive through the `hop` given to `open`, in the order of the calls of each kind.
 /// After an error of write, flush or commit the journal writes nothing more, answers every batch with that error, and
@@ -33,6 +33,7 @@ public final class Journal: Sendable {
     ) throws(JournalError) -> (journal: Journal, recovery: Recovery) {
         let file = try JournalFile.open(directory: directory, options: options)
         let recovery = try file.recover()
+        file.copier = try WALCopier(path: file.path, options)
         func reader() throws(JournalError) -> JournalReader {
             try JournalReader(path: file.path, index: file.index, options: options)
         }
@@ -243,9 +244,9 @@ public struct JournalOptions: Sendable {
     public var reserveBytes: UInt64 = 64 << 20
     /// How long a write waits for a lock that another process holds.
     public var busyTimeoutMilliseconds: Int32 = 2_000
-    /// The WAL is copied into the database when it is longer than this and no writes wait.
+    /// The WAL is copied into the database in the background whenever this much of it is new.
     public var walIdleBytes = 4 << 20
-    /// Above this length the WAL is copied even if writes wait.
+    /// Writes wait if the WAL grows by this much during one copy. Under load it starts over at a quarter of this length.
     public var walBytesMax = 64 << 20
     /// Above this length, `health.isWALHeld` reports that a long read keeps the WAL from being reset.
     public var walAlarmBytes = 128 << 20
@@ -286,6 +287,8 @@ public struct JournalHealth: Hashable, Sendable {
     /// A long read keeps the WAL from being reset.
     public var isWALHeld = false
     package var wipe = WipeState()
+    /// Checkpoints in slices are finished up to this `ShardCheckpoint.slicingNumber`.
+    package var slicedThrough: UInt64 = 0
     /// Set when the journal has stopped permanently.
     public var failure: JournalError?
 

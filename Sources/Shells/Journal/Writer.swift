@@ -3,7 +3,7 @@ import HoldfastPrimitives
 import Logging
 import Synchronization
 
-/// The journal's writing thread: puts waiting batches into one transaction, and maintains the file when none wait.
+/// The journal's writing thread: puts waiting batches into one transaction, and maintains the file between them.
 ///
 /// `@unchecked Sendable`: only the writing thread uses `file` and the fields below it.
 final class Writer: @unchecked Sendable {
@@ -18,12 +18,17 @@ final class Writer: @unchecked Sendable {
     private let isClosing = Mutex(false)
     private let hop: Journal.Hop
     private let logger: Logger
+    private let copying = WorkThread(name: "journal-copy")
 
     private let file: JournalFile
     private var healthCheckedAt: Int64 = .min
     private var isReportedFailed = false
     /// As in `lastHealth`.
-    private var wipe = WipeState()
+    private var (wipe, slicedThrough) = (WipeState(), UInt64(0))
+    /// When the last batch was flushed.
+    private var writtenAt: Int64 = 0
+    /// When rows were last reclaimed between batches, and the journal's next position then.
+    private var reclaimed: (at: Int64, position: Int64) = (0, 0)
     /// Why batches wait: a full disk, or another process's lock.
     private var stall: JournalError?
     /// Why batches were given up while closing. Later ones fail too, as they would follow a gap.
@@ -71,12 +76,33 @@ final class Writer: @unchecked Sendable {
     func drain() {
         let due = dequeueAll()
         guard !due.isEmpty else { return }
+        let needsFlush = due.contains(where: \.batch.needsFlush)
         let result = Result { () throws(JournalError) in try write(due.map(\.batch)) }
         if case .failure(let error) = result { report(error) }
         // Before the completions, as the engine must not take an earlier state for one that includes these batches.
-        publishWipe()
+        publishProgress()
         for waiting in due { hop { [completion = waiting.completion] in completion(result) } }
-        if case .success = result { maintain { () throws(JournalError) in try file.copyWAL(isIdle: false) } }
+        guard case .success = result else { return }
+        let now = monotonicMilliseconds()
+        if needsFlush { writtenAt = now }
+        // Under load the thread is never idle.
+        if now - healthCheckedAt >= Self.healthMilliseconds { refreshHealth() }
+        let isHeavy = file.nextPosition - reclaimed.position >= Self.entriesPerReclaim
+        if isHeavy || (needsFlush && now - reclaimed.at >= Self.reclaimMilliseconds) {
+            maintain { () throws(JournalError) in _ = try isHeavy ? file.reclaimRows() : file.reclaim() }
+            reclaimed = (monotonicMilliseconds(), file.nextPosition)
+        }
+        copyWAL()
+    }
+
+    /// Half of what one `reclaim` deletes, so that trimming keeps up with any load.
+    private static let entriesPerReclaim = Int64(JournalFile.reclaimRowsMax / 2)
+    private static let reclaimMilliseconds: Int64 = 20
+
+    private func copyWAL() {
+        maintain { () throws(JournalError) in
+            if try file.planWALCopy(), let copier = file.copier { copying.submit { copier.run() } }
+        }
     }
 
     private func write(_ batches: [WriteBatch]) throws(JournalError) {
@@ -122,6 +148,7 @@ final class Writer: @unchecked Sendable {
         healthCheckedAt = monotonicMilliseconds()
         var health = file.health
         wipe = health.wipe
+        health.slicedThrough = slicedThrough
         health.isBlocked = stall?.code == .blocked
         if stall?.code == .full { health.isFull = true }
         logLongRead(health)
@@ -153,12 +180,20 @@ final class Writer: @unchecked Sendable {
         refreshHealth()
     }
 
+    /// Under load the next batch comes sooner than this, and would wait for work that begins meanwhile.
+    private static let quietMilliseconds: Int64 = 3
+
     /// Maintains the file in small steps while no batches wait. Returns when to run again.
     func idle() -> Int64? {
         guard file.failure == nil else { return nil }
+        guard monotonicMilliseconds() - writtenAt >= Self.quietMilliseconds else { return Self.quietMilliseconds }
         maintain { () throws(JournalError) in try file.watchFolder() }
         guard file.failure == nil else { return nil }
         if monotonicMilliseconds() - healthCheckedAt >= Self.healthMilliseconds { refreshHealth() }
+        var hasSlices = false
+        maintain { () throws(JournalError) in hasSlices = try file.writeSlice() }
+        copyWAL()
+        if hasSlices { return 0 }
         if file.hasCommits {
             let age = monotonicMilliseconds() - file.committedSince
             guard age >= file.options.commitDelayMilliseconds else {
@@ -166,7 +201,6 @@ final class Writer: @unchecked Sendable {
             }
             maintain { () throws(JournalError) in try file.writeCommits() }
         }
-        maintain { () throws(JournalError) in try file.copyWAL(isIdle: true) }
         var hasMore = false
         maintain { () throws(JournalError) in hasMore = try file.reclaim() }
         // An erasure's caller may be waiting for the wipe.
@@ -175,17 +209,20 @@ final class Writer: @unchecked Sendable {
 
     private func maintain(_ work: () throws(JournalError) -> Void) {
         do throws(JournalError) { try work() } catch { report(error) }
-        publishWipe()
+        publishProgress()
     }
 
-    private func publishWipe() {
-        guard file.wipe != wipe else { return }
-        wipe = file.wipe
-        lastHealth.withLock { [wipe] in $0.wipe = wipe }
+    private func publishProgress() {
+        // After a failure, the last transaction may not be durable.
+        let through = file.failure == nil ? file.slicedThrough : slicedThrough
+        guard file.wipe != wipe || through != slicedThrough else { return }
+        (wipe, slicedThrough) = (file.wipe, through)
+        lastHealth.withLock { [wipe] in ($0.wipe, $0.slicedThrough) = (wipe, through) }
     }
 
     /// Returns why some of the data may not be on the disk; nil if all of it is.
     func close() -> JournalError? {
+        copying.stop()
         do throws(JournalError) {
             try file.close()
             return nil

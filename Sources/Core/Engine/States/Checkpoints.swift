@@ -39,6 +39,8 @@ struct Checkpoints {
     }
 
     private(set) var stage = Stage.idle
+    /// As in `SlicedCheckpoints`, if the one being written is one of them.
+    fileprivate var slicingNumber: UInt64?
     /// Since when there are changes that no checkpoint has.
     private var dirtySince: Instant?
     /// Since when it waits for its turn.
@@ -95,6 +97,14 @@ struct Checkpoints {
     func written(on member: NodeID, seenFrom node: NodeID) -> LogIndex {
         member == node ? written : reported[member] ?? .zero
     }
+}
+
+/// The large checkpoints that the journal writes in slices, between other batches. It finishes them in order.
+struct SlicedCheckpoints {
+    /// A shell that never reports on them gets every checkpoint in one piece.
+    fileprivate var areReported = false
+    fileprivate var count: UInt64 = 0
+    fileprivate var underWay: [(number: UInt64, group: GroupID, index: LogIndex)] = []
 }
 
 extension Engine {
@@ -204,8 +214,28 @@ extension Engine {
         precondition(state.index == point.index, "a checkpoint of \(state.index) at \(point.index)")
         replica.checkpoints.write(point.index)
         for scrub in state.scrubs { crashGuard.forget(where: scrub.isOf) }
+        var state = state
+        if state.allowsSlices, slicedCheckpoints.areReported, !isStopping {
+            slicedCheckpoints.count += 1
+            slicedCheckpoints.underWay.append((slicedCheckpoints.count, replica.group, point.index))
+            state.slicingNumber = slicedCheckpoints.count
+        } else {
+            disk.after.checkpoints.append((replica.group, point.index))
+        }
+        replica.checkpoints.slicingNumber = state.slicingNumber
         disk.batch.checkpoint(replica.group, at: point, state)
-        disk.after.checkpoints.append((replica.group, point.index))
+    }
+
+    /// The journal has finished the sliced checkpoints up to this number, or dropped them with their replicas. The shell
+    /// calls it at least with each tick.
+    package func slicesReported(through number: UInt64) {
+        slicedCheckpoints.areReported = true
+        while let next = slicedCheckpoints.underWay.first, next.number <= number {
+            slicedCheckpoints.underWay.removeFirst()
+            // The group's replica may be a new one, with another checkpoint at the same index.
+            guard replica(next.group)?.checkpoints.slicingNumber == next.number else { continue }
+            checkpointWritten(next.group, next.index)
+        }
     }
 
     func checkpointLoaded(_ replica: Replica) {

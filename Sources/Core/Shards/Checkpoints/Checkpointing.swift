@@ -35,6 +35,7 @@ extension ShardMachine {
         if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
         result.keys = keys.takeChanges()
         result.ordersKeys = floor >= FormatVersion.fourth && !result.keys.isEmpty
+        result.allowsSlices = floor >= FormatVersion.fourth && scrubs.isEmpty
         result.scrubs = scrubs
         scrubs = []
         if settings.broken.contains(.forgetSessionsAtCheckpoint) { result.sessions = [] }
@@ -75,6 +76,9 @@ extension ShardMachine {
         return requests
     }
 
+    /// Up to this size, a checkpoint takes no longer to write than a large batch of commands.
+    private static var smallCheckpoint: (rows: Int, bytes: Int) { (1_024, 1 << 20) }
+
     /// The checkpoint, once, when all its loads are in; nil before and after.
     public mutating func makeCheckpoint() -> ShardCheckpoint? {
         guard let underWay = checkpoint, !underWay.isMade, underWay.missing == 0 else { return nil }
@@ -84,6 +88,10 @@ extension ShardMachine {
             guard let content = captured.content else { continue }
             if case .nothing = content { continue }
             result.entities.append(row(of: captured.position, content))
+        }
+        if result.entities.count + result.keys.count <= Self.smallCheckpoint.rows {
+            let bytes = underWay.entities.reduce(0) { $0 + entities.slots[$1.position].size().bytes }
+            if bytes <= Self.smallCheckpoint.bytes { result.allowsSlices = false }
         }
         checkpoint?.isMade = true
         // From here on only the indexes are needed, and the erasures for `staleStates`.

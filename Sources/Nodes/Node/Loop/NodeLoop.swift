@@ -108,6 +108,7 @@ final class NodeLoop {
         beginTurn()
         engine.diskReported(isFull: health.isFull)
         engine.wipeReported(health.wipe)
+        engine.slicesReported(through: health.slicedThrough)
         if engine.formatFloor >= FormatVersion.fourth { journal.allowNewestSchema() }
         engine.tick()
         flush()
@@ -241,6 +242,8 @@ final class NodeLoop {
             completion: inTurn { [unowned self] engine, _ in
                 journalLatency.record((clock.now - begun).nanoseconds)
                 engine.persisted()
+                // Not only with the tick, which begins the next checkpoint: both are long steps of the loop.
+                engine.slicesReported(through: journal.health.slicedThrough)
             })
     }
 

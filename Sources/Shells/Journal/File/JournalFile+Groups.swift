@@ -69,6 +69,7 @@ extension JournalFile {
 
     /// Leaves a replica's rows for `reclaim` to delete.
     private func discard(_ replica: Int64) throws(JournalError) {
+        try dropSlicedCheckpoint(of: replica)
         try statements.deleteCheckpoint.run([.integer(replica)])
         try discard(replica, before: Self.wholeReplica)
     }
@@ -195,15 +196,27 @@ extension JournalFile {
         precondition(
             point.index <= group.last.index,
             "group \(group.group): checkpoint \(point.index) is after the last entry \(group.last.index)")
-        guard point.index >= group.base.index, let replica = group.replica else { return }
-        let entry = try self.point(at: point.index, in: group)
-        guard entry == LogPoint(point) else {
+        if let number = state.slicingNumber { lastSlicingNumber = number }
+        guard let replica = group.replica else { return }
+        try finishSlicedCheckpoint(of: replica)
+        guard point.index >= group.base.index else { return }
+        guard try self.point(at: point.index, in: group) == LogPoint(point) else {
             throw .failed(path, "\(group.name): checkpoint \(point.index) is not of this log")
         }
+        if let number = state.slicingNumber {
+            return try begin(SlicedCheckpoint(number, of: group, replica, point, state))
+        }
         try write(state, of: replica)
+        try complete(point, state, of: group, replica)
+    }
+
+    /// Makes a checkpoint the group's newest one.
+    func complete(_ point: SnapshotPoint, _ state: ShardCheckpoint, of group: StoredGroup, _ replica: Int64)
+        throws(JournalError)
+    {
         try CheckpointRow(point, state).write(replica, with: statements.replaceCheckpoint)
         for scrub in state.scrubs { try self.scrub(scrub, of: group) }
-        group.base = entry
+        group.base = LogPoint(point)
         group.commit = max(group.commit, point.index)
         // Recovery treats a commit index before the checkpoint as damage.
         if point.index > group.writtenCommit { touch(group) }
@@ -279,13 +292,20 @@ extension JournalFile {
     }
 
     private func write(_ state: ShardCheckpoint, of replica: Int64) throws(JournalError) {
-        try StateRows.write(state.entities, replica, with: statements.replaceEntity)
+        for index in StateRows.order(of: state.entities) {
+            try StateRows.write(state.entities[index], replica, with: statements.replaceEntity)
+        }
         KillPoint.pass(.checkpoint)
+        try writeKeys(of: state, replica)
+        try writeResidentRows(of: state, replica)
+    }
+
+    /// Sessions, erased entities and open work: what a node keeps in memory as a whole.
+    func writeResidentRows(of state: ShardCheckpoint, _ replica: Int64) throws(JournalError) {
         for client in state.sessionsRemoved {
             try statements.deleteSession.run([.integer(replica), .unsigned(client)])
         }
         for row in state.sessions { try StateRows.write(row, replica, with: statements.replaceSession) }
-        try writeKeys(of: state, replica)
         try requireVersion(
             !state.tombstones.isEmpty ? Migrations.erasureRows : !state.work.isEmpty ? Migrations.workRows : 0)
         for row in state.tombstones { try StateRows.write(row, replica, with: statements.replaceErasure) }

@@ -13,7 +13,7 @@ extension JournalFile {
     func writeKeys(of state: ShardCheckpoint, _ replica: Int64) throws(JournalError) {
         let forgotten = state.keysForgottenThrough
         if state.ordersKeys {
-            try append(state.keys.filter { $0.reply.index > forgotten }, to: replica)
+            try list(try insert(state.keys[...], after: forgotten, replica), replica)
         } else {
             for row in state.keys { try StateRows.write(row, replica, with: statements.replaceKey) }
         }
@@ -23,8 +23,24 @@ extension JournalFile {
         forgottenKeys[replica] = isDone ? nil : forgotten
     }
 
-    private func append(_ rows: [KeyRow], to replica: Int64) throws(JournalError) {
-        guard !rows.isEmpty else { return }
+    /// Writes the rows of `key_answers` that are not forgotten already.
+    /// - Returns: what to `list`.
+    func insert(_ rows: ArraySlice<KeyRow>, after forgotten: LogIndex, _ replica: Int64) throws(JournalError)
+        -> [KeyBlock.Key]
+    {
+        guard !rows.isEmpty else { return [] }
+        let insert = try connection.prepare(StateRows.insertKeyAnswer)
+        var keys: [KeyBlock.Key] = []
+        for row in rows where row.reply.index > forgotten {
+            try StateRows.write(row, replica, with: insert)
+            keys.append(KeyBlock.Key(row))
+        }
+        return keys
+    }
+
+    /// Adds keys to `key_hashes`.
+    func list(_ keys: [KeyBlock.Key], _ replica: Int64) throws(JournalError) {
+        guard !keys.isEmpty else { return }
         try requireVersion(Migrations.keyAnswers)
         var block = KeyBlock(last: .zero, keys: [])
         let newest = try connection.prepare(
@@ -36,9 +52,7 @@ extension JournalFile {
         } else {
             block.keys = []
         }
-        let insert = try connection.prepare(StateRows.insertKeyAnswer)
-        for row in rows {
-            let key = KeyBlock.Key(row)
+        for key in keys {
             guard key.index > block.last else {
                 throw .failed(path, "the key of entry \(key.index) of replica \(replica) follows that of \(block.last)")
             }
@@ -46,7 +60,6 @@ extension JournalFile {
                 try block.write(replica, connection)
                 block.keys.removeAll(keepingCapacity: true)
             }
-            try StateRows.write(row, replica, with: insert)
             block.keys.append(key)
             block.last = key.index
         }
@@ -76,7 +89,7 @@ extension JournalFile {
     func reclaimKeys() throws(JournalError) -> Bool {
         guard let (replica, forgotten) = forgottenKeys.first else { return false }
         try transaction { () throws(JournalError) in
-            if try deleteKeys(of: replica, through: forgotten, about: KeyBlock.countMax) {
+            if try deleteKeys(of: replica, through: forgotten, about: KeyBlock.countMax / 4) {
                 forgottenKeys[replica] = nil
             }
         }

@@ -6,9 +6,10 @@ import HoldfastShards
 /// Keeps the file small and free of erased data: copies the WAL, deletes dropped rows, compacts.
 extension JournalFile {
     private var walBytes: Int { connection.walFrames * WALExtent.frameBytes }
+    private var uncopiedBytes: Int { connection.walExtent()?.uncopiedBytes ?? walBytes }
 
     /// Copying the WAL grows the database, which must not fill the disk.
-    private var hasSpaceToCopyWAL: Bool { options.files.freeBytes(directory) ?? .max >= UInt64(walBytes) }
+    private var hasSpaceToCopyWAL: Bool { options.files.freeBytes(directory) ?? .max >= UInt64(uncopiedBytes) }
 
     /// The disk's current state.
     public var health: JournalHealth {
@@ -17,7 +18,7 @@ extension JournalFile {
         health.walBytes = walBytes
         health.isFull = health.freeBytes < options.reserveBytes
         // Once all of the WAL is copied, the next commit starts it over.
-        health.isWALHeld = health.walBytes > options.walAlarmBytes && framesCopied < connection.walFrames
+        health.isWALHeld = health.walBytes > options.walAlarmBytes && uncopiedBytes > 0
         health.wipe = wipe
         health.failure = failure
         return health
@@ -32,21 +33,58 @@ extension JournalFile {
 
     /// Copies the WAL into the database if it is longer than its limit, which is lower when nothing waits.
     ///
-    /// Only this connection copies the WAL: before SQLite 3.51.3, two that did so at once could corrupt the file
-    /// (https://www.sqlite.org/wal.html#walresetbug). Does not wait for readers; what they still need is copied next
-    /// time.
+    /// Does not wait for readers; what they still need is copied next time.
     /// - Returns: whether anything was copied.
     @discardableResult
     public func copyWAL(isIdle: Bool) throws(JournalError) -> Bool {
         try requireHealthy()
-        if connection.walFrames < framesCopied { framesCopied = 0 }
         if walHasErasedData, try wipeWAL() { return true }
-        let bound = isIdle ? options.walIdleBytes : options.walBytesMax
-        guard (connection.walFrames - framesCopied) * WALExtent.frameBytes > bound else { return false }
-        guard hasSpaceToCopyWAL else { return false }
+        guard uncopiedBytes > (isIdle ? options.walIdleBytes : options.walBytesMax), hasSpaceToCopyWAL else {
+            return false
+        }
         try requireFolder()
         try copyWAL(SQLITE_CHECKPOINT_PASSIVE)
         return true
+    }
+
+    /// Keeps the WAL short, and leaves nearly all of the copying to `copier`.
+    ///
+    /// The WAL starts over only if nothing was committed since the last copy began, which never happens under load. So
+    /// once it is long, this connection copies the little that the copier has left.
+    /// - Returns: whether the caller must have another thread call `copier.run`.
+    func planWALCopy() throws(JournalError) -> Bool {
+        try requireHealthy()
+        if walHasErasedData, try wipeWAL() { return false }
+        guard let copier, let wal = connection.walExtent() else { return false }
+        if let begun = try watchingCopier({ () throws(JournalError) in try copier.bytesAtRequest() }) {
+            // The disk does not keep up, so writes must wait.
+            if wal.bytes - begun > options.walBytesMax { try catchUp(with: wal) }
+            return false
+        }
+        var excess = wal.bytes - options.walBytesMax / 4
+        // A reader has kept the WAL from starting over. Another attempt after each batch would only add flushes.
+        if let last = lastCatchUp, last.salt == wal.salt, wal.bytes - last.bytes < options.walIdleBytes { excess = 0 }
+        guard wal.uncopiedBytes > (excess > 0 ? 0 : options.walIdleBytes) else { return false }
+        // The longer the WAL, the longer a pause is acceptable.
+        if wal.uncopiedBytes <= excess / 8 {
+            try catchUp(with: wal)
+            return false
+        }
+        guard hasSpaceToCopyWAL else { return false }
+        try watchFolder(every: Self.commitWatchMilliseconds)
+        return try watchingCopier { () throws(JournalError) in try copier.request(walBytes: wal.bytes) }
+    }
+
+    private func catchUp(with wal: WALExtent) throws(JournalError) {
+        guard hasSpaceToCopyWAL else { return }
+        try requireFolder()
+        lastCatchUp = wal
+        try copyWAL(SQLITE_CHECKPOINT_PASSIVE)
+    }
+
+    /// After a copy has failed, the file's state is unknown.
+    private func watchingCopier<Value>(_ body: () throws(JournalError) -> Value) throws(JournalError) -> Value {
+        do throws(JournalError) { return try body() } catch { throw fail(error) }
     }
 
     static let wipePauseMilliseconds: Int64 = 50
@@ -78,7 +116,6 @@ extension JournalFile {
             return false
         }
         noteWAL()
-        framesCopied = 0
         // SQLite ignores a truncation that fails.
         walHasErasedData = options.files.size(path + "-wal") ?? 0 > WALExtent.offset(ofFrame: connection.walFrames)
         if !wipe.isPending { wipeCount += 1 }
@@ -88,24 +125,18 @@ extension JournalFile {
     /// - Returns: whether everything was copied; false while another connection needs the WAL.
     @discardableResult
     func copyWAL(_ mode: Int32) throws(JournalError) -> Bool {
-        var frames: Int32 = 0
-        var copied: Int32 = 0
-        let result = sqlite3_wal_checkpoint_v2(connection.handle, nil, mode, &frames, &copied)
-        // Busy: a reader, or a sqlite3 shell that copies the WAL itself. After any other error the file's state is
-        // unknown.
-        guard result == SQLITE_OK || result & 0xff == SQLITE_BUSY else {
-            throw fail(connection.error(result, doing: "WAL checkpoint"))
+        try watchingCopier { () throws(JournalError) in
+            try copier?.cancel()
+            return try connection.copyWAL(mode)
         }
-        if copied >= 0 { framesCopied = Int(copied) }
-        // The next commit may start the WAL over, with another salt.
-        if copied == frames { walSalt = nil }
-        return result == SQLITE_OK && copied == frames
     }
 
     /// Lets SQLite remove the WAL when the connection closes, so that one file is left. If a reader has the file open,
     /// the WAL stays and is valid. It is not truncated first, for the reason that `wipeWAL` gives.
     private func releaseWAL() throws(JournalError) {
         guard try copyWAL(SQLITE_CHECKPOINT_RESTART) else { return }
+        // Only the last connection to close removes the WAL.
+        copier?.close()
         connection.setKeepsWAL(false)
         // The next WAL begins without a header.
         lock.note(nil)
@@ -115,6 +146,7 @@ extension JournalFile {
     /// failure it writes nothing.
     public func close() throws(JournalError) {
         defer {
+            copier?.close()
             connection.close()
             lock.release()
             if failure == nil { failure = JournalError(.failed, "The journal \(path) is closed.") }
@@ -128,20 +160,23 @@ extension JournalFile {
     // MARK: Deleting dropped rows
 
     /// The most rows that one `reclaim` deletes.
-    private static let reclaimRowsMax = 1_024
+    static let reclaimRowsMax = 1_024
 
     /// Deletes some of the rows of retired, replaced or trimmed logs, in a transaction of its own.
     /// - Returns: whether there may be more.
-    public func reclaim() throws(JournalError) -> Bool {
+    public func reclaim() throws(JournalError) -> Bool { try reclaimRows() ? true : try continueIndex() }
+
+    /// Like `reclaim`, but leaves the index by entity to the batches, which build it without flushes of its own.
+    func reclaimRows() throws(JournalError) -> Bool {
         try requireHealthy()
         if try continueScrubs() { return true }
-        guard hasDiscards else { return try reclaimKeys() ? true : try continueIndex() }
+        guard hasDiscards else { return try reclaimKeys() }
         // Erased data does not wait for the next flush of positions.
         if discardsHaveErasedData { unlisted.removeAll() }
         guard let (replica, before) = try nextDiscard() else {
             hasDiscards = false
             if discardsHaveErasedData { (walHasErasedData, discardsHaveErasedData) = (true, false) }
-            return !forgottenKeys.isEmpty || isIndexDue
+            return !forgottenKeys.isEmpty
         }
         try transaction { () throws(JournalError) in
             var result = try reclaimEntries(replica, before: before)

@@ -167,7 +167,7 @@ extension JournalFile {
     }
 
     /// Sets the pragmas that durability depends on, and reads them back, as SQLite ignores some without an error.
-    private static func configure(_ connection: Connection, _ options: JournalOptions) throws(JournalError) {
+    static func configure(_ connection: Connection, _ options: JournalOptions) throws(JournalError) {
         sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
         // `busy_timeout` has its own call, so that the first pragma already waits for locks.
         var wanted: [(name: String, value: String, readBack: String)] = [

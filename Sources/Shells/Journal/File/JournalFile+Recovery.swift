@@ -14,6 +14,7 @@ extension JournalFile {
     ///   and the hashes of keys.
     public func recover() throws(JournalError) -> Recovery {
         precondition(!hasRecovered, "the journal is recovered twice")
+        try settleStagedCheckpoints()
         var recovering = Recovering()
         // One transaction, as otherwise each statement would lock and unlock the file.
         try connection.execute("BEGIN")
@@ -58,6 +59,12 @@ extension JournalFile {
             """)
         {
             problems.append("row \(position) of table `journal` belongs to no log")
+        }
+        if try connection.hasColumn("replica", in: "staged_states"),
+            let replica = try connection.integer(
+                "SELECT min(replica) FROM staged_states WHERE replica NOT IN (SELECT replica FROM staged_checkpoints)")
+        {
+            problems.append("replica \(replica) has staged states, but no row in table `staged_checkpoints`")
         }
         return problems
     }

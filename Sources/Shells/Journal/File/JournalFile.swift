@@ -51,10 +51,14 @@ public final class JournalFile {
     private var committed: [StoredGroup] = []
     var committedSince: Int64 = 0
 
-    /// How many of the WAL's frames are already in the database.
-    var framesCopied = 0
-    /// The WAL's current salt; nil until it is read.
-    var walSalt: UInt64?
+    /// Only a node's journal has one.
+    var copier: WALCopier?
+    /// The WAL when this connection last tried to copy its end.
+    var lastCatchUp: WALExtent?
+    /// Checkpoints that are being written in slices, oldest first.
+    var sliced: [SlicedCheckpoint] = []
+    /// The `slicingNumber` of the newest one that was begun.
+    var lastSlicingNumber: UInt64 = 0
     var hasDiscards = true
     /// Whether the WAL may still contain erased data.
     var walHasErasedData = false
@@ -158,7 +162,9 @@ public final class JournalFile {
         // Skipped if the files were checked a moment ago, after the previous batch. `finish` checks them again.
         try watchFolder(every: Self.commitWatchMilliseconds)
         try transaction { () throws(JournalError) in
+            let start = nextPosition
             for batch in batches { try perform(batch.operations) }
+            try writeSlice(besideEntries: Int(nextPosition - start))
             try continueIndexInBatch()
             if monotonicMilliseconds() - committedSince >= options.commitDelayMilliseconds { touchCommitted() }
         }
@@ -228,11 +234,11 @@ public final class JournalFile {
 
     /// Notes in the lock file how much of the WAL is acknowledged; see `WALNote`.
     func noteWAL() {
-        if walSalt == nil { walSalt = WALHeader(options.files, path + "-wal")?.salt }
-        guard let walSalt else { return }
+        // Another program may have started the WAL over since the commit.
+        guard let wal = connection.walExtent(), wal.frames >= connection.walFrames else { return }
         let changes = UInt64(bitPattern: nextPosition &+ nextReplica) &+ ballots
         lock.note(
-            WALNote(salt: walSalt, frames: connection.walFrames),
+            WALNote(salt: UInt64(bigEndian: wal.salt), frames: connection.walFrames),
             content: ContentNote(starts: identity.starts.count, changes: changes).bytes(of: identity.file))
     }
 

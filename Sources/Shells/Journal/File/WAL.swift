@@ -260,6 +260,8 @@ struct WALExtent {
     var frames: Int
     /// The database's number of pages after the newest transaction.
     var pages: Int
+    /// How many of the frames are in the database already.
+    var copied: Int
 
     static let saltInHeader = 16
     static let saltInFrame = 8
@@ -269,6 +271,7 @@ struct WALExtent {
 
     /// The least length that the file must have.
     var bytes: Int { frames == 0 ? 0 : Self.offset(ofFrame: frames) }
+    var uncopiedBytes: Int { max(frames - copied, 0) * Self.frameBytes }
 }
 
 extension Connection {
@@ -288,7 +291,19 @@ extension Connection {
         return WALExtent(
             salt: header.load(fromByteOffset: 32, as: UInt64.self),
             frames: Int(header.load(fromByteOffset: 16, as: UInt32.self)),
-            pages: Int(header.load(fromByteOffset: 20, as: UInt32.self)))
+            pages: Int(header.load(fromByteOffset: 20, as: UInt32.self)),
+            copied: Int(header.load(fromByteOffset: 96, as: UInt32.self)))
+    }
+
+    /// Copies the WAL into the database, as far as readers allow. After an error the file's state is unknown.
+    /// - Returns: whether everything was copied.
+    @discardableResult
+    func copyWAL(_ mode: Int32) throws(JournalError) -> Bool {
+        var (frames, copied): (Int32, Int32) = (0, 0)
+        let result = sqlite3_wal_checkpoint_v2(handle, "main", mode, &frames, &copied)
+        // Busy: a reader, or a sqlite3 shell that copies the WAL itself.
+        guard result == SQLITE_OK || result & 0xff == SQLITE_BUSY else { throw error(result, doing: "WAL checkpoint") }
+        return result == SQLITE_OK && copied == frames
     }
 
     /// `SQLITE_IOERR_SHORT_READ`, which Swift does not import.

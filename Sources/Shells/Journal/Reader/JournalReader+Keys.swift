@@ -1,4 +1,5 @@
 import HoldfastPrimitives
+import HoldfastRaft
 import HoldfastShards
 
 /// Reads idempotency keys from both of their tables; see `JournalFile.writeKeys`.
@@ -58,6 +59,7 @@ extension JournalReader {
         if statements.keyAnswer != nil {
             let forgotten = try checkpointRow(replica).keysForgottenThrough
             query += " UNION ALL \(select(from: "key_answers")) AND log_index > \(forgotten)"
+            query += try withoutStagedKeys(of: replica)
         }
         let row = try connection.prepare(query + " ORDER BY log_index")
         let erased = Set(log.scrubs.map(\.segmentHash))
@@ -69,13 +71,20 @@ extension JournalReader {
         }
     }
 
+    /// A condition that leaves out the keys of an incomplete checkpoint; empty if there is none.
+    private func withoutStagedKeys(of replica: Int64) throws(JournalError) -> String {
+        guard try stagedCheckpoint(of: replica)?.isComplete == false else { return "" }
+        return " AND log_index <= \(try checkpointRow(replica).point.index)"
+    }
+
     /// Checks that `key_hashes` lists exactly the rows of `key_answers`: a key that it lacks would be accepted twice.
     /// - Returns: the number of rows.
     func verifyKeyAnswers(of replica: Int64) throws(JournalError) -> Int64 {
         guard statements.keyAnswer != nil else { return 0 }
         let block = try connection.prepare(KeyBlock.select + " WHERE replica = \(replica) ORDER BY last_index")
         let row = try connection.prepare(
-            "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = \(replica) ORDER BY log_index")
+            "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = \(replica)"
+                + withoutStagedKeys(of: replica) + " ORDER BY log_index")
         func mismatch(at index: LogIndex) -> JournalError {
             .corrupt(path, "the tables `key_hashes` and `key_answers` differ at entry \(index) of replica \(replica)")
         }

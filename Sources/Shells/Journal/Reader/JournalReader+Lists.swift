@@ -26,7 +26,7 @@ extension JournalReader {
         return try reading { () throws(JournalError) in
             guard let replica = try group(id)?.replica else { return .success(EntityPage(entities: [], next: nil)) }
             let row = try connection.prepare(
-                "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica) AND entity >= ?1 ORDER BY entity"
+                try selectStates(of: replica) + " AND entity >= ?1 ORDER BY entity"
             )
             row.bindText(1, copying: selection.start)
             defer { row.reset() }

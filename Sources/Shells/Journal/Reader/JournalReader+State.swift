@@ -14,9 +14,10 @@ extension JournalReader {
             guard let replica = try group(id)?.replica else { return requests.map { _ in LoadResult() } }
             var results: [LoadResult] = []
             results.reserveCapacity(requests.count)
+            let lookup = try stateLookup(of: replica)
             for request in requests {
                 var result = LoadResult()
-                if request.wantsState { result.state = try entity(replica, request.entity)?.stored() }
+                if request.wantsState { result.state = try entity(replica, request.entity, lookup)?.stored() }
                 if let key = request.key {
                     result.key = try self.key(key, of: request.entity, among: request.keyCandidates, replica)?.reply
                 }
@@ -77,8 +78,41 @@ extension JournalReader {
         return runs
     }
 
-    func entity(_ replica: Int64, _ entity: [UInt8]) throws(JournalError) -> EntityRow? {
-        let row = statements.entity
+    /// The replica's row of `staged_checkpoints`; nil unless a checkpoint is being written in slices.
+    func stagedCheckpoint(of replica: Int64) throws(JournalError) -> StagedCheckpointRow? {
+        guard let row = statements.stagedCheckpoint else { return nil }
+        row.bind(1, replica)
+        guard try row.step() else { return nil }
+        defer { row.reset() }
+        return try StagedCheckpointRow(row)
+    }
+
+    /// Where to select the states of the replica's newest checkpoint from. Valid within one read transaction.
+    func stateTable(of replica: Int64) throws(JournalError) -> String {
+        try stagedCheckpoint(of: replica)?.isComplete == true ? Self.statesWithStaged : "entities"
+    }
+
+    private static let statesWithStaged = """
+        (SELECT * FROM entities AS e
+         WHERE NOT EXISTS (SELECT 1 FROM staged_states AS s WHERE s.replica = e.replica AND s.entity = e.entity)
+         UNION ALL SELECT * FROM staged_states)
+        """
+
+    /// Selects the states of the replica's newest checkpoint for `StateRows.entity`. More conditions may follow.
+    func selectStates(of replica: Int64) throws(JournalError) -> String {
+        "SELECT \(try StateRows.entityColumns(connection)) FROM \(try stateTable(of: replica)) WHERE replica = \(replica)"
+    }
+
+    private func stateLookup(of replica: Int64) throws(JournalError) -> Statement {
+        guard try stagedCheckpoint(of: replica)?.isComplete == true else { return statements.entity }
+        return try connection.prepare(
+            "SELECT \(try StateRows.entityColumns(connection)) FROM \(Self.statesWithStaged) WHERE replica = ?1 AND entity = ?2"
+        )
+    }
+
+    /// - Parameter lookup: from `stateLookup`, to share it among many calls.
+    func entity(_ replica: Int64, _ entity: [UInt8], _ lookup: Statement? = nil) throws(JournalError) -> EntityRow? {
+        let row = if let lookup { lookup } else { try stateLookup(of: replica) }
         row.bind(1, replica)
         row.bindText(2, copying: entity)
         guard try row.step() else { return nil }
@@ -115,8 +149,7 @@ extension JournalReader {
             index: found.point.index, term: found.point.term, checksum: found.point.checksum,
             forgottenOpened: found.forgottenOpened, keysForgottenThrough: found.keysForgottenThrough,
             meta: found.meta)
-        let entity = try connection.prepare(
-            "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica)")
+        let entity = try connection.prepare(try selectStates(of: replica))
         while try entity.step() { state.entities.append(try StateRows.entity(entity, replica, path: path)) }
         let session = try connection.prepare(
             "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
@@ -184,7 +217,7 @@ extension JournalReader {
             var digests = StateDigests(index: try checkpointRow(replica).point.index)
             guard index == .zero || index == digests.index else { return digests }
             let row = try connection.prepare(
-                "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = \(replica) AND entity > ?1 ORDER BY entity",
+                try selectStates(of: replica) + " AND entity > ?1 ORDER BY entity",
                 [.text(entity)])
             defer { row.reset() }
             while try row.step() {

@@ -233,9 +233,10 @@ struct ReaderStatements {
     let checksum: Statement
     let entity: Statement
     let key: Statement
-    /// Both are nil for a file that no program with their tables has opened.
+    /// These are nil for a file that no program with their tables has opened.
     let scrubs: Statement?
     let keyAnswer: Statement?
+    let stagedCheckpoint: Statement?
 
     /// The schema version.
     let version: Int
@@ -256,6 +257,9 @@ struct ReaderStatements {
         scrubs = try connection.hasColumn("entity", in: "scrubs") ? try connection.prepare(UnfinishedScrub.select) : nil
         let answer = "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = ?1 AND log_index = ?2"
         keyAnswer = try connection.hasColumn("entity", in: "key_answers") ? try connection.prepare(answer) : nil
+        stagedCheckpoint =
+            try connection.hasColumn("replica", in: "staged_checkpoints")
+            ? try connection.prepare(StagedCheckpointRow.select + " WHERE replica = ?1") : nil
     }
 }
 

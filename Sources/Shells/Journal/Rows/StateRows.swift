@@ -14,10 +14,10 @@ import HoldfastShards
 ///
 /// Entities and request keys are bound without an array of `SQLValue`, as a checkpoint may have one row per command.
 enum StateRows {
-    static let replaceEntity = """
-        INSERT OR REPLACE INTO entities (replica, entity, revision, state, unapplied, checksum, version)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)
-        """
+    static let replaceEntity = "INSERT OR REPLACE INTO entities \(entityValues)"
+    static let stageEntity = "INSERT OR REPLACE INTO staged_states \(entityValues)"
+    private static let entityValues =
+        "(replica, entity, revision, state, unapplied, checksum, version) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)"
 
     /// The columns that `entity` reads, also from files older than version 5.
     static func entityColumns(_ connection: Connection) throws(JournalError) -> String {
@@ -25,8 +25,8 @@ enum StateRows {
         return "entity, revision, state, unapplied, checksum, \(hasVersions ? "version" : "NULL")"
     }
 
-    /// Writes in the table's order, so that SQLite finds and writes each page once.
-    static func write(_ rows: [EntityRow], _ replica: Int64, with statement: Statement) throws(JournalError) {
+    /// The rows' indexes in the table's order, in which SQLite finds and writes each page once.
+    static func order(of rows: [EntityRow]) -> [Int] {
         // Sorts ranges of one buffer, as the ids are scattered over the heap.
         var ids: [UInt8] = []
         var order = rows.indices.map { index in
@@ -41,10 +41,10 @@ enum StateRows {
                 return difference == 0 ? $0.count < $1.count : difference < 0
             }
         }
-        for id in order { try write(rows[id.index], replica, with: statement) }
+        return order.map(\.index)
     }
 
-    private static func write(_ row: EntityRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
+    static func write(_ row: EntityRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
         let state = row.stored()
         statement.bind(1, replica)
         statement.bindText(2, copying: row.entity)

@@ -346,7 +346,8 @@ final class Verifier {
             }
         }
         for position in chain.unlisted { try pass(position) }
-        _ = try count(StateRows.entityColumns(reader.connection), "entities", replica) { row throws(JournalError) in
+        let states = try reader.stateTable(of: replica)
+        _ = try count(StateRows.entityColumns(reader.connection), states, replica) { row throws(JournalError) in
             // `checkState` has already reported unreadable rows.
             guard part.has(row.borrowed(0)), let entity = try? StateRows.entity(row, replica, path: reader.path)
             else { return }
@@ -398,7 +399,8 @@ final class Verifier {
         for replica in order {
             if let chain = chains[replica] { replay?.note(chain.forms, of: replica) }
             let part = chains[replica]?.firstPart ?? .all
-            found.entities += try count(StateRows.entityColumns(reader.connection), "entities", replica) {
+            let states = try reader.stateTable(of: replica)
+            found.entities += try count(StateRows.entityColumns(reader.connection), states, replica) {
                 row throws(JournalError) in
                 let entity = try StateRows.entity(row, replica, path: reader.path)
                 if let replay, part.has(row.borrowed(0)) { replay.compare(entity, of: replica) }

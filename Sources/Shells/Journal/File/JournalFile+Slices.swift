@@ -1,0 +1,181 @@
+import HoldfastMigrations
+import HoldfastPrimitives
+import HoldfastRaft
+import HoldfastShards
+
+/// Writes a large checkpoint in slices, so that no batch waits for all of it.
+///
+/// 1. Slices put its states into `staged_states`, and its keys into `key_answers`. Readers ignore both.
+/// 2. One transaction writes the rest and completes it. From then on readers prefer the staged states.
+/// 3. Slices move them into `entities`.
+///
+/// So the file has one whole checkpoint at every moment. A start drops an incomplete one, and finishes a complete one.
+extension JournalFile {
+    /// All sliced checkpoints up to this number are finished, or dropped with their replicas.
+    var slicedThrough: UInt64 { sliced.first.map { $0.number - 1 } ?? lastSlicingNumber }
+
+    /// An entry may cause a state, which is written twice, and a key. One more lets checkpoints catch up.
+    private static let rowsPerEntry = 4
+    /// A slice has at least this fraction of a checkpoint's rows, so that it also ends soon without load.
+    private static let (busyFraction, idleFraction) = (64, 16)
+
+    func begin(_ checkpoint: SlicedCheckpoint) throws(JournalError) {
+        try requireVersion(Migrations.stagedStates)
+        try StagedCheckpointRow(replica: checkpoint.replica, isComplete: false).write(connection)
+        sliced.append(checkpoint)
+    }
+
+    /// Adds a slice to a batch's transaction, which saves a flush.
+    func writeSlice(besideEntries count: Int) throws(JournalError) {
+        guard let checkpoint = sliced.first else { return }
+        try advance(checkpoint, rows: max(count * Self.rowsPerEntry, checkpoint.rowCount / Self.busyFraction + 1))
+    }
+
+    /// Writes a slice in a transaction of its own.
+    /// - Returns: false if there is none.
+    func writeSlice() throws(JournalError) -> Bool {
+        try requireHealthy()
+        guard let checkpoint = sliced.first else { return false }
+        try requireSpace()
+        try transaction { () throws(JournalError) in
+            try advance(checkpoint, rows: checkpoint.rowCount / Self.idleFraction + 1)
+        }
+        return true
+    }
+
+    /// Writes all that is left, as the replica's next checkpoint builds on it.
+    func finishSlicedCheckpoint(of replica: Int64) throws(JournalError) {
+        while let checkpoint = sliced.first(where: { $0.replica == replica }) {
+            try advance(checkpoint, rows: checkpoint.rowCount + 1)
+        }
+    }
+
+    /// For a replica that is given up, while it still has its row in `checkpoints`.
+    func dropSlicedCheckpoint(of replica: Int64) throws(JournalError) {
+        guard let position = sliced.firstIndex(where: { $0.replica == replica }) else { return }
+        sliced.remove(at: position)
+        try deleteStagedRows(of: replica)
+    }
+
+    /// Ends what the previous process has left unfinished.
+    func settleStagedCheckpoints() throws(JournalError) {
+        var found: [StagedCheckpointRow] = []
+        let row = try connection.prepare(StagedCheckpointRow.select)
+        while try row.step() { found.append(try StagedCheckpointRow(row)) }
+        guard !found.isEmpty else { return }
+        // Not by `transaction`, whose notes need a recovered journal.
+        try connection.execute("BEGIN IMMEDIATE")
+        for staged in found {
+            if staged.isComplete { try moveStates(of: staged.replica, through: nil) }
+            try deleteStagedRows(of: staged.replica)
+        }
+        try connection.execute("COMMIT")
+    }
+
+    /// Does the next step, or a part of it with at most this many rows.
+    private func advance(_ checkpoint: SlicedCheckpoint, rows: Int) throws(JournalError) {
+        let (replica, entities, keys) = (checkpoint.replica, checkpoint.state.entities, checkpoint.state.keys)
+        if !checkpoint.unstaged.isEmpty {
+            let insert = try connection.prepare(StateRows.stageEntity)
+            for index in checkpoint.unstaged.prefix(rows) {
+                try StateRows.write(entities[index], replica, with: insert)
+            }
+            checkpoint.unstaged = checkpoint.unstaged.dropFirst(rows)
+        } else if checkpoint.keysWritten < keys.count {
+            let slice = keys[checkpoint.keysWritten...].prefix(rows)
+            checkpoint.unlisted += try insert(slice, after: checkpoint.state.keysForgottenThrough, replica)
+            checkpoint.keysWritten = slice.endIndex
+        } else if !checkpoint.isComplete {
+            try complete(checkpoint)
+        } else {
+            let last = checkpoint.unmoved.count > rows ? checkpoint.unmoved.prefix(rows).last : nil
+            try moveStates(of: replica, through: last.map { entities[$0].entity })
+            checkpoint.unmoved = checkpoint.unmoved.dropFirst(rows)
+            if last == nil {
+                try connection.execute("DELETE FROM staged_checkpoints WHERE replica = \(replica)")
+                sliced.removeAll { $0 === checkpoint }
+            }
+        }
+        KillPoint.pass(.checkpoint)
+    }
+
+    private func complete(_ checkpoint: SlicedCheckpoint) throws(JournalError) {
+        let (replica, forgotten) = (checkpoint.replica, checkpoint.state.keysForgottenThrough)
+        try list(checkpoint.unlisted, replica)
+        try statements.deleteKeys.run([.integer(replica), .unsigned(forgotten.rawValue)])
+        if forgotten > .zero { forgottenKeys[replica] = forgotten }
+        try writeResidentRows(of: checkpoint.state, replica)
+        try complete(checkpoint.point, checkpoint.state, of: checkpoint.group, replica)
+        try StagedCheckpointRow(replica: replica, isComplete: true).write(connection)
+        checkpoint.isComplete = true
+    }
+
+    /// - Parameter last: the greatest id to move; nil for all.
+    private func moveStates(of replica: Int64, through last: [UInt8]?) throws(JournalError) {
+        let rows = "FROM staged_states WHERE replica = \(replica)" + (last == nil ? "" : " AND entity <= ?1")
+        let values: [SQLValue] = last.map { [.text($0)] } ?? []
+        try connection.prepare("INSERT OR REPLACE INTO entities SELECT * " + rows).run(values)
+        try connection.prepare("DELETE " + rows).run(values)
+    }
+
+    private func deleteStagedRows(of replica: Int64) throws(JournalError) {
+        try connection.execute(
+            """
+            DELETE FROM staged_states WHERE replica = \(replica);
+            DELETE FROM key_answers WHERE replica = \(replica)
+              AND log_index > (SELECT log_index FROM checkpoints WHERE replica = \(replica));
+            DELETE FROM staged_checkpoints WHERE replica = \(replica)
+            """)
+    }
+}
+
+/// A checkpoint that is being written in slices, and how far it is.
+final class SlicedCheckpoint {
+    /// As `ShardCheckpoint.slicingNumber`.
+    let number: UInt64
+    let group: StoredGroup
+    let replica: Int64
+    let point: SnapshotPoint
+    let state: ShardCheckpoint
+    /// Indexes of `state.entities`, in the order of their ids.
+    var unstaged: ArraySlice<Int>
+    var unmoved: ArraySlice<Int>
+    var keysWritten = 0
+    /// The written keys, which `key_hashes` lists once the checkpoint is complete.
+    var unlisted: [KeyBlock.Key] = []
+    var isComplete = false
+
+    init(_ number: UInt64, of group: StoredGroup, _ replica: Int64, _ point: SnapshotPoint, _ state: ShardCheckpoint) {
+        (self.number, self.group, self.replica, self.point, self.state) = (number, group, replica, point, state)
+        unstaged = StateRows.order(of: state.entities)[...]
+        unmoved = unstaged
+    }
+
+    var rowCount: Int { state.entities.count + state.keys.count }
+}
+
+/// A row of `staged_checkpoints`.
+struct StagedCheckpointRow {
+    static let select = "SELECT replica, is_complete, checksum FROM staged_checkpoints"
+
+    let replica: Int64
+    /// Whether it is the replica's checkpoint, so that the staged states count.
+    let isComplete: Bool
+
+    private var columns: [SQLValue] { [.integer(replica), .integer(isComplete ? 1 : 0)] }
+
+    func write(_ connection: Connection) throws(JournalError) {
+        try connection.prepare("INSERT OR REPLACE INTO staged_checkpoints VALUES (?1, ?2, ?3)")
+            .run(columns + [.unsigned(RowChecksum.of("staged_checkpoints", columns))])
+    }
+}
+
+extension StagedCheckpointRow {
+    /// Reads the current row of `select`.
+    init(_ row: Statement) throws(JournalError) {
+        self.init(replica: row.integer(0), isComplete: row.integer(1) != 0)
+        guard row.unsigned(2) == RowChecksum.of("staged_checkpoints", columns) else {
+            throw .corrupt(row.path, "the checksum of replica \(replica) in table `staged_checkpoints` is wrong")
+        }
+    }
+}
