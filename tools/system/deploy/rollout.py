@@ -41,8 +41,8 @@ def wait(what: str, condition: Callable[[], bool]) -> None:
 
 def start_control_plane(stack: contextlib.ExitStack) -> None:
     def start(line: str) -> None:
-        log = stack.enter_context(open(line.split()[0] + ".log", "w"))
-        stack.callback(stack.enter_context(subprocess.Popen(line.split(), stdout=log, stderr=log)).kill)
+        with open(line.split()[0] + ".log", "w") as log:
+            stack.callback(stack.enter_context(subprocess.Popen(line.split(), stdout=log, stderr=log)).kill)
 
     subprocess.run("ip link set lo up; ip address add 10.0.0.1/32 dev lo; openssl genrsa -out key", shell=True)
     Path("tokens").write_text("test,test,test,system:masters\n")
