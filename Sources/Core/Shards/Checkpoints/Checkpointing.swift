@@ -43,7 +43,9 @@ extension ShardMachine {
         var missing = 0
         var captured: [CheckpointUnderWay.Captured] = []
         captured.reserveCapacity(dirtyEntities)
-        for position in entities.takeChanged() {
+        let changed = entities.takeChanged()
+        for (step, position) in changed.enumerated() {
+            entities.prefetch(at: step, of: changed.count) { changed[$0] }
             let content = content(of: position)
             if content == nil { missing += 1 }
             entities.slots[position].checkpointPosition = captured.count
@@ -81,24 +83,28 @@ extension ShardMachine {
 
     /// The checkpoint, once, when all its loads are in; nil before and after.
     public mutating func makeCheckpoint() -> ShardCheckpoint? {
-        guard let underWay = checkpoint, !underWay.isMade, underWay.missing == 0 else { return nil }
+        guard var underWay = checkpoint, !underWay.isMade, underWay.missing == 0 else { return nil }
+        checkpoint = nil
         var result = underWay.checkpoint
         result.entities.reserveCapacity(underWay.entities.count)
-        for captured in underWay.entities {
-            guard let content = captured.content else { continue }
+        for step in underWay.entities.indices {
+            entities.prefetch(at: step, of: underWay.entities.count) { underWay.entities[$0].position }
+            // The rows take the states over, so that the journal's thread releases them, and not the node's loop.
+            guard let content = exchange(&underWay.entities[step].content, with: .nothing) else { continue }
             if case .nothing = content { continue }
-            result.entities.append(row(of: captured.position, content))
+            result.entities.append(row(of: underWay.entities[step].position, content))
         }
         if result.entities.count + result.keys.count <= Self.smallCheckpoint.rows {
             let bytes = underWay.entities.reduce(0) { $0 + entities.slots[$1.position].size().bytes }
             if bytes <= Self.smallCheckpoint.bytes { result.allowsSlices = false }
         }
-        checkpoint?.isMade = true
+        underWay.isMade = true
         // From here on only the indexes are needed, and the erasures for `staleStates`.
-        checkpoint?.checkpoint = ShardCheckpoint(
+        underWay.checkpoint = ShardCheckpoint(
             index: result.index, term: result.term, checksum: result.checksum,
             forgottenOpened: result.forgottenOpened, keysForgottenThrough: result.keysForgottenThrough, meta: [])
-        checkpoint?.checkpoint.scrubs = result.scrubs
+        underWay.checkpoint.scrubs = result.scrubs
+        checkpoint = underWay
         return result
     }
 
@@ -110,7 +116,10 @@ extension ShardMachine {
         checkpoint = nil
         writtenCheckpoint = index
         keys.changesWritten()
-        for captured in underWay.entities { entities.settleAfterCheckpoint(captured.position) }
+        for step in underWay.entities.indices {
+            entities.prefetch(at: step, of: underWay.entities.count) { underWay.entities[$0].position }
+            entities.settleAfterCheckpoint(underWay.entities[step].position)
+        }
     }
 }
 
@@ -139,7 +148,7 @@ struct CheckpointUnderWay: Sendable {
     struct Captured: Sendable {
         /// Its index in the entity table.
         var position: Int
-        /// Nil while it is being loaded.
+        /// Nil while it is being loaded; `.nothing` once the checkpoint is made.
         var content: EntityRow.Content?
         /// During the load: how many of the slot's unapplied events are before the checkpoint's index.
         var unapplied: Int

@@ -154,6 +154,29 @@ struct EntityTable: Sendable {
         unlist(position)
     }
 
+    /// Call it at each step of a pass over many slots. It reads the next ones, with their ids and states, into the
+    /// processor's cache: plain loads overlap, whereas each retain waits for its object before the next one begins.
+    @inline(__always)
+    func prefetch(at step: Int, of count: Int, position: (_ step: Int) -> Int) {
+        guard step % Self.prefetchCount == 0 else { return }
+        var sum = 0
+        slots.withUnsafeBufferPointer { slots in
+            for next in step..<min(step + Self.prefetchCount, count) {
+                let position = position(next)
+                sum &+= slots[position].id.count &+ slots[position].checkpointPosition
+                guard case .value(let value, _) = slots[position].base else { continue }
+                sum &+= Unmanaged<AnyObject>.passUnretained(value).toOpaque().load(as: Int.self)
+            }
+        }
+        Self.use(sum)
+    }
+
+    private static let prefetchCount = 64
+
+    /// Keeps the optimizer from removing the loads that gave `value`.
+    @inline(never) @_optimize(none)
+    private static func use(_ value: Int) {}
+
     /// Returns the changed slots for a new checkpoint, and clears the list.
     mutating func takeChanged() -> [Int] {
         let taken = changed
