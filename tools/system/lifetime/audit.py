@@ -49,6 +49,9 @@ def audit_followers(life: Life) -> None:
         worker.start()
     life.judge.eventually("orders", lambda: books.timers(life), life.judge.patience / 6)
     life.judge.eventually("feed", lambda: books.renamed_events(life), life.judge.patience / 6)
+    accounts = life.model.entities("account")
+    for account in life.dice.sample(accounts, min(len(accounts), 5)):
+        life.judge.eventually("entity-events", functools.partial(books.entity_events, life, account))
     for description in life.dice.sample(DESCRIPTIONS, 2):
         life.judge.eventually("descriptions-agree", functools.partial(difference, life, description))
     for worker in life.workers:

@@ -4,6 +4,7 @@ Each function returns the first problem that it finds. No customer is sending me
 """
 
 import itertools
+import json
 import sqlite3
 import time
 import urllib.parse
@@ -169,6 +170,34 @@ def feeds(life: Life, kind: str) -> str | None:
     events = feed(life, kind)
     trimmed = life.cluster.trimmable(life.cluster.log_ends())
     return wrong_events(life, kind, events, trimmed, is_whole=life.settings.retain is None)
+
+
+def entity_events(life: Life, entity: Entity) -> str | None:
+    """What `sqlite3` shows of one entity, in every journal that this release has opened."""
+    trimmed = life.cluster.trimmable(life.cluster.log_ends())
+    names = ("shard", "index", "id", "revision", "type", "requestID", "data")
+    columns = """shard, "index", entity, revision, type, coalesce(request_id, ''), data"""
+    # One statement, so that both views show the same moment.
+    both = " UNION ALL ".join(
+        f"SELECT '{view}', {columns} FROM {view} WHERE kind = ?1 AND entity = ?2"
+        for view in ("entity_events", "events")
+    )
+    for node in life.cluster.nodes:
+        if not life.cluster.is_upgraded and not query(node.journal, "SELECT 1 FROM migrations WHERE version = 8"):
+            continue
+        rows = query(node.journal, both, entity.kind, entity.id)
+        found, scanned = (sorted(row[1:] for row in rows if row[0] == view) for view in ("entity_events", "events"))
+        if found != scanned:
+            return f"on {node.name}, entity_events has {len(found)} events of {entity}, and events {len(scanned)}"
+        events = [dict(zip(names, (*row[:-1], json.loads(row[-1])), strict=True)) for row in found]
+        held = {shard for (shard,) in query(node.journal, "SELECT shard FROM shard_status")}
+        recorded = [
+            (each, each.receipt) for each in life.model.history(entity) if each.receipt and each.receipt.shard in held
+        ]
+        unwanted = _unwanted(life.model, events)
+        if problem := unwanted[1] if unwanted else missing(recorded, events, trimmed):
+            return f"in entity_events on {node.name}, {problem}"
+    return None
 
 
 def wrong_events(life: Life, kind: str, events: list[Any], trimmed: Mapping[str, int], *, is_whole: bool) -> str | None:

@@ -29,6 +29,7 @@ CLAIMS = {
     "nothing-happened": "What was refused, or answered with “nothing happened”, never happens.",
     "orders": "A timer fires once and never early, unless it is cancelled.",
     "feed": "A feed has each retained event once, at the place of its receipt.",
+    "entity-events": "In each journal, the view entity_events has an entity's retained events, and those of events.",
     "consumers": "A consumer gets every event.",
     "receipts": "An effect runs at least once and always under one id, and not while its handler is paused.",
     "read-models": "A read model has what the events make.",
