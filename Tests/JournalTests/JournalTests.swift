@@ -178,6 +178,41 @@ import Testing
         #expect(try folder.rows("SELECT count(*) FROM journal") == ["\(count * 40)"])
     }
 
+    @Test func `an idle journal finishes a sliced checkpoint, and health reports it`() async throws {
+        let (journal, _) = try open()
+        defer { journal.close() }
+        try await birth(journal)
+        var history = CheckpointHistory()
+        let (entries, checkpoint) = history.changeInTwoBatches((0..<100).map { "e\($0)" })
+        try await write(journal, entries)
+        try await write(journal, checkpoint)
+        try await wait("the checkpoint's end") { journal.health.slicedThrough == 1 }
+        #expect(try folder.rows("SELECT count(*) FROM entities") == ["100"])
+    }
+
+    @Test func `a journal that is never idle deletes dropped rows all the same`() async throws {
+        let (journal, _) = try open()
+        defer { journal.close() }
+        try await birth(journal)
+        var (dropped, kept) = (LogMaker(), LogMaker())
+        try await write(journal, batch { $0.append(group1, dropped.increments(1_500)) })
+        let replacement = batch {
+            $0.retireGroup(group1)
+            $0.createGroup(descriptor())
+        }
+        let batches = [replacement] + (0..<3).map { _ in batch { $0.append(group1, kept.increments(600)) } }
+        let path = folder.file
+        // Completions run on the writing thread, so the next batch always waits.
+        @Sendable func chain(from number: Int, _ done: CheckedContinuation<Int64?, any Error>) {
+            guard number < batches.count else {
+                let count = "SELECT count(*) FROM journal WHERE replica = 1"
+                return done.resume(with: Result { try Connection(path: path, access: .readOnly).integer(count) })
+            }
+            journal.write(batches[number]) { _ in chain(from: number + 1, done) }
+        }
+        #expect(try await withCheckedThrowingContinuation { chain(from: 0, $0) } == 0)
+    }
+
     /// While a long history is read, the states for commands are loaded all the same.
     @Test func `reads that commands need do not wait behind a read of history`() async throws {
         let (journal, _) = try open()
