@@ -13,13 +13,14 @@ jobs:
       # Some tests mount small disks, or run in network namespaces of their own.
       # Others wait for orphans to vanish, which takes a process 1 that reaps them.
       options: --privileged --init
-    timeout-minutes: 60
+    timeout-minutes: 75
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       # The archive drill gets SeaweedFS from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
+      # The tests, and then the files of a release.
       - run: .ci/run
 
   # Has never been run: see docs/reference/systems.md.
@@ -28,7 +29,7 @@ jobs:
     env:
       # The runner's default Xcode has Swift 6.1.
       DEVELOPER_DIR: /Applications/Xcode_26.3.app/Contents/Developer
-    timeout-minutes: 60
+    timeout-minutes: 75
     steps:
       - uses: actions/checkout@v4
       - run: .ci/run
