@@ -242,13 +242,14 @@ import Testing
             group1, entity: Array("alice".utf8), after: 0, limit: 1, from: .zero, committed: end, bytesMax: .max,
             isWanted: { release.wait(timeout: .now() + 60) != .success },
             completion: { _ in hasEnded.withLock { $0 = true } })
-        let page = await withCheckedContinuation { answer in
-            journal.feed(group1, .init(start: .oldest, limit: 1), through: end, as: nil) {
-                answer.resume(returning: $0)
+        // On the journal's thread, as other tests may keep this one from resuming for long.
+        let (page, hasWaited) = await withCheckedContinuation { answer in
+            journal.feed(group1, .init(start: .oldest, limit: 1), through: end, as: nil) { page in
+                answer.resume(returning: (page, hasEnded.withLock { $0 }))
+                release.signal()
             }
         }
-        #expect(hasEnded.withLock { $0 } == false)
-        release.signal()
+        #expect(!hasWaited)
         #expect(try !page.get().isEmpty)
         journal.close()
     }
