@@ -20,7 +20,7 @@ jobs:
       # The archive drill gets SeaweedFS from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
-      # The tests, and then the files of a release.
+      # The tests, and then a release build.
       - run: .ci/run
 
   # Has never been run: see docs/reference/systems.md.
