@@ -172,7 +172,7 @@ extension EndToEnd {
             defer { connection.close() }
             let replica = try #require(try connection.integer("SELECT replica FROM entities WHERE entity = 'alice'"))
             try StateRows.write(
-                [EntityRow(entity: Array("alice".utf8), stored: state)], replica,
+                EntityRow(entity: Array("alice".utf8), stored: state), replica,
                 with: connection.prepare(StateRows.replaceEntity))
         }
 
