@@ -19,6 +19,8 @@ public struct ShardSettings: Hashable, Sendable {
     public var timersMax = 1_000_000
     /// Results of key lookups kept in memory.
     public var cachedKeysMax = 4_096
+    /// Up to this size, a checkpoint takes no longer to write than a large batch of commands, so it is not sliced.
+    package var (smallCheckpointRows, smallCheckpointBytes) = (1_024, 1 << 20)
     /// Unchanged entities kept in memory, within the node's `entityMemoryBytes`. The default bounds the time of a
     /// shard's first erasure, which hashes each id.
     public var cleanEntitiesMax = 1 << 20

@@ -273,7 +273,11 @@ public struct JournalOptions: Sendable {
     /// The file system that goes with the VFS.
     var files: any FileSystem = LocalFileSystem()
 
-    public init() {}
+    public init() {
+        guard SmallSteps.areOn else { return }
+        (rowsPerFlush, rowsPerIndexRun, indexRowsPerStep) = (48, 128, 16)
+        (walIdleBytes, walBytesMax) = (256 << 10, 4 << 20)
+    }
 }
 
 /// The disk's state, which the node can read without waiting.

@@ -41,6 +41,8 @@ def found(life: Life) -> None:
         "HOLDFAST_EXAMPLES_WEBHOOK": life.receiver.url,
         "HOLDFAST_EXAMPLES_READ_MODELS": "models" if life.has_read_models else "",
     }
+    if settings.has_small_steps:
+        variables["HOLDFAST_SMALL_STEPS"] = "1"
     life.judge.note(shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())]))
     os.environ.update(variables)
     if settings.archiver:

@@ -38,6 +38,8 @@ class Settings:
     # "nodes" or "process", if the cluster is archived from the beginning.
     archiver: str | None = None
     is_archive_pruned: bool = False
+    # Whether the journals index, slice and copy as they otherwise do only at large sizes.
+    has_small_steps: bool = False
 
     @classmethod
     def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
@@ -126,7 +128,7 @@ class Plan:
     @classmethod
     def choose(cls, seed: int, length: int, repertoire: Repertoire, has_earlier_release: bool) -> Self:
         dice = random.Random(seed)
-        settings = Settings.choose(dice, has_earlier_release)
+        settings = replace(Settings.choose(dice, has_earlier_release), has_small_steps=seed % 3 != 1)
 
         def draw(weights: Mapping[str, int], count: int) -> list[str]:
             return dice.choices(list(weights), list(weights.values()), k=count)

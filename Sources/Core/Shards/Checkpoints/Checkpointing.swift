@@ -78,9 +78,6 @@ extension ShardMachine {
         return requests
     }
 
-    /// Up to this size, a checkpoint takes no longer to write than a large batch of commands.
-    private static var smallCheckpoint: (rows: Int, bytes: Int) { (1_024, 1 << 20) }
-
     /// The checkpoint, once, when all its loads are in; nil before and after.
     public mutating func makeCheckpoint() -> ShardCheckpoint? {
         guard var underWay = checkpoint, !underWay.isMade, underWay.missing == 0 else { return nil }
@@ -94,9 +91,9 @@ extension ShardMachine {
             if case .nothing = content { continue }
             result.entities.append(row(of: underWay.entities[step].position, content))
         }
-        if result.entities.count + result.keys.count <= Self.smallCheckpoint.rows {
+        if result.entities.count + result.keys.count <= settings.smallCheckpointRows {
             let bytes = underWay.entities.reduce(0) { $0 + entities.slots[$1.position].size().bytes }
-            if bytes <= Self.smallCheckpoint.bytes { result.allowsSlices = false }
+            if bytes <= settings.smallCheckpointBytes { result.allowsSlices = false }
         }
         underWay.isMade = true
         // From here on only the indexes are needed, and the erasures for `staleStates`.

@@ -236,6 +236,13 @@ private func milliseconds(of clock: clockid_t) -> Int64 {
 /// Blocks this thread. Only for the journal's own threads.
 func sleepMilliseconds(_ count: UInt32) { usleep(count * 1_000) }
 
+/// Lets a test of a few hundred events meet what takes hundreds of thousands: the index by entity, checkpoints in slices,
+/// copies of the WAL, and the checkpoints of a restore. Only speed suffers.
+package enum SmallSteps {
+    /// Set only by `HOLDFAST_SMALL_STEPS` in the environment.
+    package static let areOn: Bool = getenv("HOLDFAST_SMALL_STEPS") != nil
+}
+
 /// Points in the journal's work where a crash test can kill the process, as by `kill -9`.
 ///
 /// Set only by `HOLDFAST_KILL_POINT=NAME:COUNT` in the environment: the process ends when it reaches the point for the
