@@ -40,7 +40,8 @@ def _costs_of(*arguments: object) -> Costs:
     """Runs a command. Its processor time and memory mean something on a busy machine, too."""
     with tempfile.TemporaryFile("w+") as output:
         began = time.monotonic()
-        with subprocess.Popen(list(map(str, arguments)), stdin=subprocess.DEVNULL, stdout=output, stderr=output) as child:
+        words = list(map(str, arguments))
+        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as child:
             try:
                 _, status, used = os.wait4(child.pid, 0)
             except BaseException:
@@ -102,7 +103,8 @@ def _report(run: Run, work: str, found: dict[Aged, list[float]]) -> None:
     """Both journals' figures, and their ratios within each round."""
     for node, values in found.items():
         run.figure(f"{work}, {node.name}", values)
-    run.figure(f"{work}: the older against the younger", [old / young for old, young in zip(*found.values())])
+    ratios = [old / young for old, young in zip(*found.values(), strict=True)]
+    run.figure(f"{work}: the older against the younger", ratios)
 
 
 def _report_once(run: Run, measure: Callable[[Aged], Iterator[tuple[str, Costs]]]) -> None:
@@ -135,8 +137,8 @@ def age(run: Run) -> None:
 
     def by_sqlite(node: Aged) -> float:
         entity, began = rare("sqlite3"), time.monotonic()
-        rows = output_of(
-            "sqlite3", "-readonly", node.journal / "journal.db", f"SELECT * FROM entity_events WHERE entity = '{entity}'")
+        query = f"SELECT * FROM entity_events WHERE entity = '{entity}'"
+        rows = output_of("sqlite3", "-readonly", node.journal / "journal.db", query)
         seconds = time.monotonic() - began
         require(len(rows.splitlines()), RARE_EVENTS, entity)
         return 1e3 * seconds
@@ -173,7 +175,8 @@ def age(run: Run) -> None:
             for node in run.alternating(old, young):
                 node.measure(f"{work}, {node.name}", seconds=2 * run.seconds, keys=node.entities if is_all else KEYS)
             for field in ["rate", "p99"]:
-                _report(run, f"{work}: {field}", {node: run.values(f"{work}, {node.name}", field) for node in (old, young)})
+                found = {node: run.values(f"{work}, {node.name}", field) for node in (old, young)}
+                _report(run, f"{work}: {field}", found)
         _report(run, "peak memory with these, MiB", {node: [node.mebibytes("VmHWM")] for node in (old, young)})
         compare("sqlite3: one entity's 100 events, ms", by_sqlite)
         compare("HTTP: one entity's 100 events, ms", lambda node: by_http(node, [rare("HTTP")], RARE_EVENTS))

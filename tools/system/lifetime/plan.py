@@ -4,7 +4,7 @@ import dataclasses
 import json
 import random
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Self
 
 WORKERS = ("alone", "crew", "piped", "shared", "web")
