@@ -60,7 +60,7 @@ public struct Mutation: Sendable {
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 1200,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
-        Mutation("vote-twice", .voteTwice, 1_972, "one vote a term", faults: [.crash, .delay]),
+        Mutation("vote-twice", .voteTwice, 2_262, "one vote a term", faults: [.crash, .delay]),
         Mutation("vote-for-shorter-log", .voteForShorterLog, 11, "no vote for a log that is less up to date"),
         Mutation(
             "keep-divergent-tail", .keepDivergentTail, 48, "entries that conflict with the leader's log are truncated"),
@@ -73,12 +73,12 @@ public struct Mutation: Sendable {
             faults: [.leaderLeaves]),
         Mutation(
             "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only entries that match its leader's"),
-        Mutation("count-other-terms", .countOtherTerms, 56, "only answers of the leader's own term count"),
+        Mutation("count-other-terms", .countOtherTerms, 198, "only answers of the leader's own term count"),
         Mutation(
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
-            "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that sees a newer term steps down"),
+            "keep-leading-in-new-term", .keepLeadingInNewTerm, 19, "a leader that sees a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
@@ -105,7 +105,7 @@ public struct Mutation: Sendable {
         Mutation(
             "answer-by-index", .answerByIndexAlone, 75, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 11_479,
+            "reuse-forward-numbers", .reuseForwardNumbers, 689,
             "the number of a forwarded request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
@@ -113,7 +113,7 @@ public struct Mutation: Sendable {
             "compare-start-counts", .compareStartCounts, 508,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
-            "forget-peers", .forgetPeers, 5_395, "a node that restarts still knows which processes it has met",
+            "forget-peers", .forgetPeers, 492, "a node that restarts still knows which processes it has met",
             faults: [.oldImage, .oldImage]),
         Mutation(
             "follow-old-directory", .followOldDirectory, 81, "a node acts on no older directory than it had",
@@ -157,7 +157,7 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 5, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 46, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
@@ -182,7 +182,7 @@ public struct Mutation: Sendable {
             "ignore-suspects", .ignoreSuspects, 6, "a request that may have crashed a process is first tried in a fork",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 40, "a fork that was killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 109, "a fork that was killed proves nothing",
             faults: [.poison]),
     ]
 
