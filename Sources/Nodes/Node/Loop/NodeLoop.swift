@@ -416,9 +416,11 @@ extension NodeLoop: TransportDelegate {
         do throws(MalformedBytes) { try engine.received(frame, from: ClientID(client.rawValue)) } catch {
             transport.disconnect(client, sent: "\(error)")
         }
-        // While the disk is idle, write what one frame brought without waiting for the next frame.
-        if engine.isDiskIdle { flush() }
+        // Write what one frame brought without waiting for the next, if the disk is idle or it is worth a batch.
+        if engine.isDiskIdle || frame.count >= Self.largeFrameBytes { flush() }
     }
+
+    private static let largeFrameBytes = 2 << 10
 
     func clientDisconnected(_ client: ConnectionID) { engine.clientDisconnected(ClientID(client.rawValue)) }
 
