@@ -180,6 +180,8 @@ def age(run: Run) -> None:
         _report(run, "peak memory with these, MiB", {node: [node.mebibytes("VmHWM")] for node in (old, young)})
         compare("sqlite3: one entity's 100 events, ms", by_sqlite)
         compare("HTTP: one entity's 100 events, ms", lambda node: by_http(node, [rare("HTTP")], RARE_EVENTS))
+        # The others read their pages from the disk, unless the machine has kept the whole journal in its cache.
+        compare("HTTP: the same from the page cache, ms", lambda node: by_http(node, ["rare-0"] * 5, RARE_EVENTS))
         compare("HTTP: an unknown id's history, ms", lambda node: by_http(node, [f"none-{n}" for n in range(21)], 0))
         compare("first answer after `kill -9`, s", restart)
 

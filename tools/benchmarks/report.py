@@ -13,7 +13,7 @@ from statistics import median
 from processes import THREADS, machine_ticks, output_of, usage
 
 FIGURES = "| work | measured | range of the rounds |\n| --- | --- | --- |\n"
-GROUPS = ["servers", *THREADS.values(), "load"]
+GROUPS = ["servers", *dict.fromkeys(THREADS.values()), "load"]
 PROFILE = [
     "run", "operations/s", "range", "p50 ms", "p99 ms", "p99.9 ms", *GROUPS, "idle %", "flushes per 1,000",
     "errors"]
