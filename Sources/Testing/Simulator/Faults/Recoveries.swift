@@ -14,6 +14,8 @@ struct SimulatedRecovery {
     var surveys: [NodeID: Survey] = [:]
     /// Groups that lost committed entries, whose effects callers may have seen.
     var rolledBack: Set<GroupID> = []
+    /// The most entries that such a group had committed before.
+    var committedBefore: [GroupID: Int] = [:]
 }
 
 /// Loses machines for good, recovers the cluster amid the other faults, and checks the report against the committed
@@ -204,6 +206,7 @@ extension Simulation {
         log("recovery: group \(group) keeps \(count) of \(watch.count(group)) committed entries")
         tally.note(hazard: .lostMajority)
         recovery.rolledBack.insert(group)
+        recovery.committedBefore[group] = max(recovery.committedBefore[group] ?? 0, watch.count(group))
         watch.rollBack(group, to: count)
         for number in callers.indices {
             callers[number].operation?.floor = 0

@@ -186,8 +186,8 @@ extension Simulation {
     /// A replica that starts from a checkpoint must have as many entries as the others keep.
     private func checkRetained(_ host: SimulatedHost, _ group: GroupID) {
         guard let retained = scenario.settings.retainedEntries, let disk = host.disk.groups[group] else { return }
-        // Nobody has applied more than is committed.
-        let expired = max(0, Int(watch.count(group)) - retained)
+        // Nobody has applied more than was committed. A recovery that shortens the log brings no trimmed entry back.
+        let expired = max(0, max(watch.count(group), recovery.committedBefore[group] ?? 0) - retained)
         if disk.before.index.rawValue > expired {
             fail("node \(host.name) has got group \(group) without its retained entries up to \(disk.before.index)")
         }
