@@ -62,7 +62,8 @@ import Tracing
                 $0.tracer = tracer
             } _: { address in
                 let answer = try await HTTPAnswer.to(
-                    "POST", "/v1/entities/echo/e/say", ["traceparent: \(Self.parent)"], body: "{}", at: address)
+                    "POST", "/v1/entities/echo/e/say", ["traceparent: \(Self.parent)", "tracestate: vendor=sampled"],
+                    body: "{}", at: address)
                 answers.withLock { $0 += answer.body }
             }
         }
@@ -75,6 +76,7 @@ import Tracing
         for way in ["POST command > echo say", "POST command > echo say > forward"] {
             #expect(Set(spans.map(path)).isSuperset(of: ["\(way) > decide", "\(way) > commit > flush"]))
         }
+        #expect(spans.allSatisfy { $0.context[W3CTracer.State.self] == "vendor=sampled" })
         #expect(tracer.memory.activeSpans.allSatisfy { $0.traceID != Self.trace })
         let forward = try #require(spans.last { $0.operationName == "forward" })
         let seen = "00-\(Self.trace)-\(forward.spanID)-01"
@@ -97,6 +99,17 @@ import Tracing
             Self.parent.replacing("cd", with: "00"), Self.parent.replacing("-01", with: "-+1"),
         ]
         for text in invalid { #expect(Traceparent(text) == nil) }
+    }
+
+    @Test func `a tracestate travels from wire version 4 on`() throws {
+        let plain = Request.command(EntityCommand(kind: "k", entity: [97], name: "n", payload: [], request: nil))
+        let fields = RequestFields([.init("traceparent")!: Self.parent, .init("TraceState")!: "vendor=sampled"])
+        var writer = ByteWriter(reserving: 0)
+        writer.write(plain.traced(by: fields.traceparent))
+        var reader = ByteReader(writer.bytes)
+        let read = try reader.readRequest()
+        #expect(read.spoken(in: 4)?.traceparent?.state == "vendor=sampled")
+        #expect(read.spoken(in: 3) == plain.traced(by: Traceparent(Self.parent)))
     }
 
     @Test func `a tracer reads a request's headers case-insensitively`() {
@@ -129,8 +142,10 @@ private struct Echo: Entity {
     }
 }
 
-/// The in-memory tracer with the ids and the field of W3C Trace Context.
+/// The in-memory tracer with the ids and the fields of W3C Trace Context.
 private struct W3CTracer: Tracer {
+    enum State: InstrumentationContextKey { typealias Value = String }
+
     let memory = InMemoryTracer(idGenerator: .init(nextTraceID: { id() + id() }, nextSpanID: { id() }))
 
     private static func id() -> String { String(UInt64.random(in: (1 << 60)...(.max)), radix: 16) }
@@ -148,6 +163,7 @@ private struct W3CTracer: Tracer {
     where I.Carrier == Carrier {
         guard let span = context.inMemorySpanContext else { return }
         injector.inject("00-\(span.traceID)-\(span.spanID)-01", forKey: "traceparent", into: &carrier)
+        if let state = context[State.self] { injector.inject(state, forKey: "tracestate", into: &carrier) }
     }
 
     func extract<Carrier, E: Extractor>(
@@ -157,5 +173,6 @@ private struct W3CTracer: Tracer {
         guard let parts = extractor.extract(key: "traceparent", from: carrier)?.split(separator: "-") else { return }
         context.inMemorySpanContext = InMemorySpanContext(
             traceID: "\(parts[1])", spanID: "\(parts[2])", parentSpanID: nil)
+        context[State.self] = extractor.extract(key: "tracestate", from: carrier)
     }
 }

@@ -3,6 +3,11 @@ public struct Traceparent: Hashable, Sendable, LosslessStringConvertible {
     private var trace: UniqueID
     private var span: UInt64
     private var flags: UInt8
+    /// The `tracestate` field, which has vendors' own data. It is passed on with the span, and never stored.
+    package private(set) var state: String?
+
+    /// The standard asks to pass on at least this much.
+    private static let stateBytesMax = 512
 
     /// Nil if the text is invalid. The standard says to ignore such a field, and not to refuse the request.
     public init?(_ text: String) {
@@ -21,6 +26,17 @@ public struct Traceparent: Hashable, Sendable, LosslessStringConvertible {
     public var description: String {
         let flags = hexadecimal(UInt64(flags)).suffix(2)
         return "00-\(hexadecimal(trace.high))\(hexadecimal(trace.low))-\(hexadecimal(span))-\(flags)"
+    }
+
+    /// The same span with this `tracestate`. One that is too long loses its last entries, which are the oldest.
+    package func with(state: String?) -> Traceparent {
+        var kept = state?.utf8[...]
+        if let all = kept, all.count > Self.stateBytesMax {
+            kept = all.prefix(Self.stateBytesMax + 1).lastIndex(of: UInt8(ascii: ",")).map { all[..<$0] }
+        }
+        var parent = self
+        parent.state = kept.flatMap { $0.isEmpty ? nil : String($0) }
+        return parent
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {

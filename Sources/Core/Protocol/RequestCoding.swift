@@ -19,6 +19,8 @@ private enum RequestTag {
     static let traced: UInt8 = 32
     /// Precedes a command, from wire version 4 on.
     static let firstSentAfter: UInt8 = 33
+    /// In place of `traced`, from wire version 4 on.
+    static let tracedWithState: UInt8 = 34
 }
 
 /// The first byte of a request id.
@@ -45,8 +47,9 @@ extension ByteWriter {
     mutating func write(_ consistency: ReadConsistency) { write(UInt8(consistency == .linearizable ? 0 : 1)) }
 
     private mutating func write(prefix parent: Traceparent) {
-        write(RequestTag.traced)
+        write(parent.state == nil ? RequestTag.traced : RequestTag.tracedWithState)
         parent.write(to: &self)
+        if let state = parent.state { writeShort(state) }
     }
 
     /// - Parameter version: of the wire protocol; the request must be `spoken(in:)` it.
@@ -178,8 +181,9 @@ extension ByteReader {
 
     public mutating func readRequest() throws(MalformedBytes) -> Request {
         let tag = try read(UInt8.self)
-        guard tag == RequestTag.traced else { return try readRequest(tag: tag) }
-        let parent = try Traceparent(from: &self)
+        guard tag == RequestTag.traced || tag == RequestTag.tracedWithState else { return try readRequest(tag: tag) }
+        var parent = try Traceparent(from: &self)
+        if tag == RequestTag.tracedWithState { parent = parent.with(state: try readShortString()) }
         return try readRequest(tag: try read()).traced(by: parent)
     }
 
@@ -353,7 +357,7 @@ extension Request {
             return .cluster(.replica(inquiry))
         }
         if case .shard(let question) = self { return question.spoken(in: version).map(Request.shard) }
-        return version < FormatVersion.third ? traced(by: nil) : self
+        return traced(by: version < FormatVersion.third ? nil : traceparent?.with(state: nil))
     }
 }
 

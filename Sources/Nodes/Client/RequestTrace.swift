@@ -57,25 +57,29 @@ package enum RequestTrace {
 extension Tracer {
     /// Nil if the tracer does not support W3C Trace Context.
     package func traceparent(of context: InstrumentationContext) -> Traceparent? {
-        var parent: Traceparent?
-        inject(context, into: &parent, using: TraceparentField())
-        return parent
+        var fields: [String: String] = [:]
+        inject(context, into: &fields, using: TraceFields())
+        return fields["traceparent"].flatMap(Traceparent.init)?.with(state: fields["tracestate"])
     }
 
     package func context(of parent: Traceparent) -> InstrumentationContext {
         var context = InstrumentationContext.topLevel
-        extract(parent, into: &context, using: TraceparentField())
+        extract(parent, into: &context, using: TraceFields())
         return context
     }
 }
 
-/// Carries `traceparent` and drops a tracer's other fields.
-private struct TraceparentField: Injector, Extractor {
-    func inject(_ value: String, forKey key: String, into parent: inout Traceparent?) {
-        if key == "traceparent" { parent = Traceparent(value) }
-    }
+/// Only the fields of W3C Trace Context travel between nodes.
+private struct TraceFields: Injector, Extractor {
+    func inject(_ value: String, forKey key: String, into fields: inout [String: String]) { fields[key] = value }
 
-    func extract(key: String, from parent: Traceparent?) -> String? { key == "traceparent" ? parent?.description : nil }
+    func extract(key: String, from parent: Traceparent) -> String? {
+        switch key {
+        case "traceparent": parent.description
+        case "tracestate": parent.state
+        default: nil
+        }
+    }
 }
 
 /// The tracer that the program has bootstrapped (`InstrumentationSystem.bootstrap`); nil without one.

@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import HoldfastPrimitives
 
 /// A request's header fields. They stay bytes until one is asked for, and the names that the gateway reads become
 /// numbers: most look-ups are for fields that are absent, which costs `HTTPFields` a comparison of texts with each one.
@@ -71,7 +72,12 @@ struct RequestFields: Hashable, Sendable {
     /// The values of all fields of that name, as one list.
     subscript(name: Name) -> String? { values(separatedBy: ", ") { $0.known == name } }
 
-    /// The same for any name, which tracers and an application's routes may ask for.
+    /// The caller's span; nil if it names none, or an invalid one.
+    var traceparent: Traceparent? {
+        self[.traceparent].flatMap(Traceparent.init)?.with(state: self[named: "tracestate"])
+    }
+
+    /// The values for any name, which tracers and an application's routes may ask for.
     subscript(named name: String) -> String? {
         bytes.withUnsafeBufferPointer { bytes in
             values(separatedBy: name.lowercased() == "cookie" ? "; " : ", ") {

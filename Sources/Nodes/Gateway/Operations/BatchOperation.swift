@@ -132,7 +132,7 @@ struct Batch {
             : .query(
                 EntityQuery(kind: kind, entity: id, name: item.name, payload: item.payload, consistency: .linearizable))
         if let problem = request.lengthProblem { throw problem.failure }
-        return http.fields[.traceparent].flatMap(Traceparent.init).map(request.traced) ?? request
+        return http.fields.traceparent.map(request.traced) ?? request
     }
 
     /// - Parameter overloaded: entities with a request that found no slot. Their later ones would overtake it.

@@ -80,7 +80,7 @@ private func send(_ request: APIRequest, _ payload: [UInt8], key: RequestID?, re
     var command = EntityCommand(
         kind: request.target.kind, entity: request.target.id, name: request.target.name, payload: payload, request: key,
         expectedRevision: revision, caller: request.caller?.name)
-    command.traceparent = request.fields[.traceparent].flatMap(Traceparent.init)
+    command.traceparent = request.fields.traceparent
     return .call(.command(command)) { [hasKey = key != nil] response in
         if wait != nil || response.isUnknownCommand {
             return .task { try await followUp(response, of: request, hasKey: hasKey, wait: wait) }

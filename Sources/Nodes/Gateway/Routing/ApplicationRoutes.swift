@@ -187,7 +187,7 @@ private final class HandlerCluster: ClusterAccess {
 
     init(_ request: APIRequest) {
         (backend, caller) = (request.backend, request.caller?.name)
-        traceparent = request.fields[.traceparent].flatMap(Traceparent.init)
+        traceparent = request.fields.traceparent
     }
 
     func perform(_ request: Request, timeout: Duration) async -> Response {
