@@ -210,7 +210,9 @@ let package = Package(
                 .logging)),
 
         // The simulator without the command line, for tools/simulate.
-        .executableTarget(name: "SimulatorRuns", dependencies: ["HoldfastSimulator"], path: "tools/lib/simulator"),
+        .executableTarget(
+            name: "SimulatorRuns", dependencies: ["HoldfastPrimitives", "HoldfastSimulator"],
+            path: "tools/lib/simulator"),
         // The operations whose instructions tools/benchmarks/guard counts.
         .executableTarget(name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/benchmarks/FixedWork"),
         // The disk and SQLite alone, for tools/measure.

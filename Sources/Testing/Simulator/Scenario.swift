@@ -64,7 +64,7 @@ struct Scenario {
     /// The key windows that an operator sets, each after a pause; empty if shards forget no keys in this run.
     var keyWindows: [(pause: Span, seconds: Int64)] = []
 
-    init(seed: UInt64, load: Load, faults known: [SimulatedFault] = SimulatedFault.allCases) {
+    init(seed: UInt64, load: Load, nodes large: Int? = nil, faults known: [SimulatedFault] = SimulatedFault.allCases) {
         self.load = load
         generator = RandomGenerator(seed: seed, name: "run")
         possibleFaults = known.filter { ($0.definition.load ?? load) == load }
@@ -75,6 +75,7 @@ struct Scenario {
         replication = generator.pick([nil, nil, nil, 5, 2])
         chaos = generator.milliseconds(3_000, 5_500)
         gap = generator.milliseconds(150, 900)
+        if let large { enlarge(to: large) }
         drawSettings()
         thinkTime = generator.milliseconds(20, 200)
         reads = Int.random(in: 5...45, using: &generator)
@@ -82,6 +83,15 @@ struct Scenario {
         retainsUnread = generator.pick([false, true])
         for fault in possibleFaults.sorted(by: { $0.rawValue < $1.rawValue }) { plan(fault, seed: seed) }
         drawKeyWindows(seed: seed)
+    }
+
+    /// Every node gets replicas, and faults go on after the last node has joined.
+    private mutating func enlarge(to count: Int) {
+        nodes = count
+        shards = Int.random(in: (count + 1) / 2...2 * count, using: &generator)
+        callers *= 2
+        entities *= 4
+        chaos = chaos * 2
     }
 
     private mutating func drawKeyWindows(seed: UInt64) {

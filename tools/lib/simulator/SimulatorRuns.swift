@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastPrimitives
 import HoldfastSimulator
 
 /// The simulator without the rest of the program, so that `tools/simulate` need not build that: many seeds, one broken
@@ -10,6 +11,8 @@ struct SimulatorRuns {
           seeds COUNT [FROM]    runs with counters; `trace SEED` prints one
           purses COUNT [FROM]   runs with messages, timers and two code versions; `purse SEED` prints one
           fault NAME COUNT FROM like `seeds`, but skips those without the fault
+          large NODES COUNT [FROM]
+                                runs with that many nodes, odd seeds with purses; `trace-large NODES SEED` prints one
           exhaustive DEPTH      visits every state of a small group
           mutations             lists the mutations and their recorded seeds
           mutation NAME SEED    fails unless the seed notices the mutation
@@ -25,6 +28,7 @@ struct SimulatorRuns {
             return value
         }
         func number() -> UInt64 { UInt64(next { UInt32($0) }) }
+        func nodes() -> Int { next { Int($0).flatMap { (3...Limits.nodesMax).contains($0) ? $0 : nil } } }
 
         switch words.popFirst() {
         case "seeds": seeds(number(), from: words.isEmpty ? 1 : number(), load: nil)
@@ -32,6 +36,8 @@ struct SimulatorRuns {
         case "fault":
             let fault = next(SimulatedFault.init)
             seeds(number(), from: number(), load: nil, with: fault)
+        case "large": large(nodes(), count: number(), from: words.isEmpty ? 1 : number())
+        case "trace-large": expectPass(large(nodes(), seed: number(), trace: say))
         case "trace": expectPass(Simulation(seed: number(), trace: say))
         case "purse": expectPass(Simulation(seed: number(), load: .purses, trace: say))
         case "exhaustive": exhaustive(depth: Int(number()))
@@ -70,6 +76,22 @@ struct SimulatorRuns {
             say("never provoked: \(campaign.blindSpots)")
         }
         exit(campaign.passed ? 0 : 1)
+    }
+
+    private static func large(_ nodes: Int, seed: UInt64, trace: ((String) -> Void)? = nil) -> Simulation {
+        Simulation(seed: seed, nodes: nodes, load: seed.isMultiple(of: 2) ? nil : .purses, trace: trace)
+    }
+
+    private static func large(_ nodes: Int, count: UInt64, from first: UInt64) {
+        var campaign = Campaign()
+        for seed in first..<first + count {
+            let report = large(nodes, seed: seed).run()
+            campaign.add(report)
+            let failure = report.violation.map { "\($0)\n  again: SimulatorRuns trace-large \(nodes) \(seed)" }
+            say("seed \(seed): \(failure ?? "\(report.simulated.milliseconds) ms, \(report.turns) steps")")
+        }
+        for line in campaign.lines { say(line) }
+        exit(campaign.failures.isEmpty ? 0 : 1)
     }
 
     private static func expectPass(_ simulation: Simulation) {

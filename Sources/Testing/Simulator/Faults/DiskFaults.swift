@@ -34,7 +34,7 @@ extension Simulation {
     /// Whether a disk may be lost: only one at a time, if each of its groups keeps a majority and a spare node is
     /// running. A group of three that shrinks to one passes through two voters, neither of which may be lost then.
     private func mayDamage(_ host: SimulatedHost) -> Bool {
-        guard let node = host.node, watch.directory.member(node)?.status != .removed, hosts.count < Network.hostsMax,
+        guard let node = host.node, watch.directory.member(node)?.status != .removed, hosts.count < network.hostsMax,
             watch.directory.membersUp.count > 3, scenario.replication != 2, !isAnyDiskDamaged, !scenario.has(.recovery),
             unregisteredKind == nil || operatorTasks.open.isEmpty
         else { return false }

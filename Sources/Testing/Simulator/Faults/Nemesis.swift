@@ -181,7 +181,7 @@ extension Simulation {
     }
 
     func addMember() -> Bool {
-        guard hosts.count < min(Network.hostsMax - 2, scenario.nodes + 3) else { return false }
+        guard hosts.count < min(network.hostsMax - 2, scenario.nodes + 3) else { return false }
         joinNewHost()
         return true
     }
@@ -189,7 +189,7 @@ extension Simulation {
     func removeMember() -> Bool {
         guard members.count > 3, let member = pick(members) else { return false }
         operatorTasks.ask(.remove(member))
-        if chance(1, of: 2), hosts.count < Network.hostsMax - 2 { joinNewHost() }
+        if chance(1, of: 2), hosts.count < network.hostsMax - 2 { joinNewHost() }
         return true
     }
 

@@ -138,7 +138,7 @@ extension Simulation {
     }
 
     private func addMachine() {
-        guard hosts.count < Network.hostsMax, !hosts.contains(where: { $0.node == nil && !$0.isGone }) else { return }
+        guard hosts.count < network.hostsMax, !hosts.contains(where: { $0.node == nil && !$0.isGone }) else { return }
         joinNewHost()
     }
 

@@ -199,6 +199,6 @@ extension Simulation {
         guard !host.isGone else { return }
         host.isGone = true
         if let node = host.node { operatorTasks.ask(.remove(node)) }
-        if hosts.count < Network.hostsMax { joinNewHost() }
+        if hosts.count < network.hostsMax { joinNewHost() }
     }
 }

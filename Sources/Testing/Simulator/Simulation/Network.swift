@@ -8,7 +8,7 @@ internal import HoldfastPrimitives
 /// cannot connect to.
 struct Network {
     /// The most machines in a run, including later ones.
-    static let hostsMax = 16
+    let hostsMax: Int
 
     struct Link {
         var isUp = false
@@ -29,11 +29,16 @@ struct Network {
 
     typealias Direction = (from: SimulatedHost, to: SimulatedHost)
 
-    private var links = [Link](repeating: Link(), count: hostsMax * hostsMax)
+    private var links: [Link]
+
+    init(nodes: Int) {
+        hostsMax = max(16, nodes + 9)
+        links = [Link](repeating: Link(), count: hostsMax * hostsMax)
+    }
 
     subscript(from: SimulatedHost, to: SimulatedHost) -> Link {
-        get { links[from.number * Self.hostsMax + to.number] }
-        set { links[from.number * Self.hostsMax + to.number] = newValue }
+        get { links[from.number * hostsMax + to.number] }
+        set { links[from.number * hostsMax + to.number] = newValue }
     }
 
     /// In either direction.

@@ -43,7 +43,7 @@ public final class Simulation {
     var events = EventQueue<Event>()
     var hosts: [SimulatedHost] = []
     var hostOfNode: [NodeID: SimulatedHost] = [:]
-    var network = Network()
+    var network: Network
     var callers: [Caller] = []
     var clients: [SimulatedClient] = []
     var readers: [FeedReader] = []
@@ -89,8 +89,17 @@ public final class Simulation {
     ///   - readers: how many read the kind's feed, 256 at most. The same seed gives another run with readers than
     ///     without.
     ///   - faults: those that the seed chooses from.
-    public init(
+    public convenience init(
         seed: UInt64, load: EntityLoad? = nil, mutation: Mutation? = nil, readers: Int = 0,
+        faults: [SimulatedFault] = SimulatedFault.allCases, trace: ((String) -> Void)? = nil
+    ) {
+        self.init(
+            seed: seed, nodes: nil, load: load, mutation: mutation, readers: readers, faults: faults, trace: trace)
+    }
+
+    /// - Parameter nodes: the size of a large cluster, up to `Limits.nodesMax`; nil lets the seed choose three to seven.
+    package init(
+        seed: UInt64, nodes: Int?, load: EntityLoad? = nil, mutation: Mutation? = nil, readers: Int = 0,
         faults: [SimulatedFault] = SimulatedFault.allCases, trace: ((String) -> Void)? = nil
     ) {
         self.seed = seed
@@ -102,7 +111,8 @@ public final class Simulation {
         self.trace = trace
         digest = seed
         broken = mutation?.broken ?? []
-        var scenario = Scenario(seed: seed, load: Scenario.Load(load), faults: faults)
+        var scenario = Scenario(seed: seed, load: Scenario.Load(load), nodes: nodes, faults: faults)
+        network = Network(nodes: scenario.nodes)
         scenario.settings.breakRules(broken)
         if scenario.load == .purses, seed.isMultiple(of: 4) {
             // Limits that callers reach.
