@@ -93,7 +93,7 @@ extension Engine {
         }
         problemList.update(found, on: node, coordinator: coordinatorInReach, now: now, wall: time)
         guard hadProblems || !problemList.own.isEmpty else { return }
-        for peer in peers.order { post(.problems(found: problemList.own), to: peer) }
+        broadcast(.problems(found: problemList.own))
     }
 
     /// A member as this node sees it.

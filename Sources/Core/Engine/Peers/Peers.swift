@@ -7,12 +7,15 @@ import HoldfastShards
 
 /// The other nodes: decides who is reachable, and gathers the messages for each into frames.
 struct Peers {
-    /// Their ids, sorted, and their states in the same order. For a cluster's few nodes a scan is faster than a hash.
+    /// Their ids, sorted, and their states in the same order. For so few numbers a scan is faster than a hash.
     private(set) var order: [NodeID] = []
     private(set) var all: [PeerState] = []
+    /// The positions of those that have messages to send. Visiting all in each turn would cost the square of their number,
+    /// as each also causes turns.
+    private var addressed: [Int] = []
 
     subscript(peer: NodeID) -> PeerState? { order.firstIndex(of: peer).map { all[$0] } }
-    var connected: [NodeID] { order.filter { self[$0]!.isConnected } }
+    var connected: [NodeID] { zip(order, all).filter(\.1.isConnected).map(\.0) }
 
     /// The node's state, created if missing.
     @discardableResult
@@ -21,7 +24,27 @@ struct Peers {
         let position = order.count { $0 < peer }
         order.insert(peer, at: position)
         all.insert(PeerState(), at: position)
+        addressed = addressed.map { $0 < position ? $0 : $0 + 1 }
         return all[position]
+    }
+
+    /// The node's state, to write a message to.
+    @inline(__always)
+    fileprivate mutating func address(_ peer: NodeID) -> PeerState? {
+        guard let position = order.firstIndex(of: peer) else { return nil }
+        let link = all[position]
+        if !link.isAddressed {
+            link.isAddressed = true
+            addressed.append(position)
+        }
+        return link
+    }
+
+    fileprivate mutating func takeFrames(now: Instant, into frames: inout [EngineOutputs.PeerFrame]) {
+        guard !addressed.isEmpty else { return }
+        if addressed.count > 1 { addressed.sort() }
+        for position in addressed { all[position].takeFrames(for: order[position], now: now, into: &frames) }
+        addressed.removeAll(keepingCapacity: true)
     }
 
     /// Whether the node is connected and not silent.
@@ -52,6 +75,11 @@ final class PeerState {
     fileprivate var reportedImpaired: Instant?
     /// The highest number of a request that it forwarded. Numbers grow, so a lower or equal one is a duplicate.
     fileprivate var newestForward: UInt64 = 0
+    /// Whether it is in `Peers.addressed`.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    fileprivate var isAddressed = false
 
     // Unchecked: as in `Engine`.
     #if !DEBUG && !CHECKED_ACCESS
@@ -131,6 +159,7 @@ final class PeerState {
     }
 
     func takeFrames(for peer: NodeID, now: Instant, into frames: inout [EngineOutputs.PeerFrame]) {
+        isAddressed = false
         closeFrame(isBulk: false)
         closeFrame(isBulk: true)
         guard !closed.isEmpty else { return }
@@ -159,11 +188,13 @@ extension Engine {
 
     /// Old entries for a follower that is far behind use the bulk stream, so that heartbeats do not wait.
     func send(_ message: Message, of group: GroupID, to peer: NodeID, isBulk: Bool = false) {
-        peers[peer]?.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message, of: group) }
+        peers.address(peer)?.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) {
+            $0.write(message, of: group)
+        }
     }
 
     func post(_ message: PeerMessage, to peer: NodeID, isBulk: Bool = false) {
-        guard let link = peers[peer] else { return }
+        guard let link = peers.address(peer) else { return }
         let version = link.version
         link.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message, version: version) }
     }
@@ -177,8 +208,15 @@ extension Engine {
         for peer in peers.order { post(message, to: peer) }
     }
 
+    func broadcast(_ message: ControlMessage) {
+        guard let json = try? JSON.encode(message) else { return }
+        for (peer, link) in zip(peers.order, peers.all) where link.version >= FormatVersion.third {
+            post(.control(json), to: peer)
+        }
+    }
+
     func closeFrames() {
-        for (peer, link) in zip(peers.order, peers.all) { link.takeFrames(for: peer, now: now, into: &outputs.frames) }
+        peers.takeFrames(now: now, into: &outputs.frames)
         clients.takeFrames(into: &outputs.clientFrames)
     }
 
@@ -226,7 +264,8 @@ extension Engine {
     /// Suspects peers that are silent, and sends a pulse to those that would otherwise get nothing: idle groups rely on
     /// the pulse of their leader's process.
     func watchPeers() {
-        for peer in peers.order where peers[peer]!.suspect(ifSilentFor: settings.peerTimeout, now: now) {
+        for (peer, link) in zip(peers.order, peers.all) where link.suspect(ifSilentFor: settings.peerTimeout, now: now)
+        {
             lost(peer)
             notice("a connected node is silent", node: peer)
             for replica in replicas {
@@ -234,7 +273,8 @@ extension Engine {
             }
             reroute(isOf: { $0.to == peer }, after: .afterLoss)
         }
-        for peer in peers.order where peers[peer]!.needsPulse(now: now, interval: settings.pulseInterval) {
+        for (peer, link) in zip(peers.order, peers.all)
+        where link.needsPulse(now: now, interval: settings.pulseInterval) {
             post(.pulse(isImpaired: disk.isImpaired), to: peer)
         }
         if clock.isExchangeDue(now: now, interval: settings.clockInterval) { broadcast(.clock(wall)) }
