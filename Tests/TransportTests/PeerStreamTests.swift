@@ -41,9 +41,8 @@ import Testing
     func bulk() async throws {
         try await Network.run { network in
             let (one, two) = try await pair(network)
-            // The first bulk frame only opens the connection.
-            #expect(!one.send([1], to: 2, bulk: true))
-            try await one.until { one.events.last == .writable(2, bulk: true) }
+            #expect(one.send([1], to: 2, bulk: true))
+            try await two.until { two.events.last == .frame([1], from: 1, bulk: true) }
             let large = [UInt8](repeating: 7, count: 1 << 20)
             #expect(one.send(large, to: 2, bulk: true))
             #expect(one.send([42], to: 2))
@@ -65,7 +64,7 @@ import Testing
             let listener = try await HandMadeNode(2, network)
             one.setPeers([PeerEndpoint(node: NodeID(2), address: listener.address)])
             try await one.until { one.events.last == .up(2, start: 1, .outbound) }
-            #expect(!one.send([1], to: 2, bulk: true))
+            #expect(one.send([1], to: 2, bulk: true))
             try await one.until { one.events.last == .writable(2, bulk: true) }
             for raw in listener.accepted { raw.setReading(false) }
 
@@ -233,8 +232,26 @@ import Testing
             #expect(!one.send([1], to: 2, bulk: true))
             try await one.until { one.events == [.up(2, start: 1, .outbound)] }
             try await two.until { two.events == [.up(1, start: 1, .inbound)] }
+            #expect(one.send([2], to: 2, bulk: true))
+            try await two.until { two.events == [.up(1, start: 1, .inbound), .frame([2], from: 1, bulk: true)] }
+        }
+    }
+
+    @Test("The frames that open the bulk stream arrive in order, up to the bound of its queue")
+    func firstBulkFrames() async throws {
+        try await Network.run { network in
+            let (one, two) = try await pair(network)
+            let size = 512 << 10
+            let frames = (0..<Network.settings.bulkQueueBytesMax / size).map {
+                [UInt8](repeating: UInt8($0), count: size)
+            }
+            #expect(frames.allSatisfy { one.send($0, to: 2, bulk: true) })
             #expect(!one.send([1], to: 2, bulk: true))
-            try await one.until { one.events.last == .writable(2, bulk: true) }
+            // Their headers count only once the stream is open, so the last may not fit.
+            let expected = frames.dropLast().map { TestNode.Event.frame($0, from: 1, bulk: true) }
+            try await two.until { two.events.count >= 2 + expected.count }
+            let areEqual = two.events.dropFirst(2).starts(with: expected)
+            #expect(areEqual)
         }
     }
 

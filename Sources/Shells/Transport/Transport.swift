@@ -121,9 +121,9 @@ public final class Transport {
     /// Queues one frame for `node`; it leaves with the next `flush()`.
     ///
     /// - Parameter bytes: 1 byte to `TransportSettings.frameBytesMax`.
-    /// - Returns: false if the frame was dropped: the stream is not up, or its queue is full. Then `peerConnected` or
-    ///   `peerWritable` signals when to resume. The first bulk frame for a peer only makes the transport dial the bulk
-    ///   stream.
+    /// - Returns: false if the frame was dropped: the main stream is not up, or the queue is full. Then
+    ///   `peerConnected` or `peerWritable` signals when to resume. The first bulk frame for a peer opens the bulk stream,
+    ///   and waits for it.
     /// - Complexity: one copy of the bytes; no system call.
     public func send(_ bytes: [UInt8], to node: NodeID, bulk: Bool = false) -> Bool {
         loop.assertInEventLoop()
@@ -131,14 +131,11 @@ public final class Transport {
         guard let streams = peers[node], let dialer = bulk ? streams.bulk : streams.main else { return false }
         guard let connection = dialer.connection else {
             // The main stream comes first, so that the receiver knows the process.
-            if bulk, streams.main?.connection != nil { dialer.connect() }
-            return false
+            guard let main = streams.main?.connection else { return false }
+            return dialer.sendOnceOpen(bytes, toStart: main.starts.count)
         }
         return queue(bytes, on: connection)
     }
-
-    /// Whether the bulk stream to `node` is up. It is dialed by the first bulk frame.
-    public func hasBulkStream(to node: NodeID) -> Bool { peers[node]?.bulk?.connection != nil }
 
     /// Queues one frame for a client; it leaves with the next `flush()`.
     ///

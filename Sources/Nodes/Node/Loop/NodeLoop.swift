@@ -172,7 +172,8 @@ final class NodeLoop {
         if let fault = outputs.fault { return fail(NodeError(fault)) }
         if let batch = outputs.batch { write(batch) }
         if let peers = outputs.peers { connect(to: peers) }
-        for frame in outputs.frames { send(frame) }
+        // A frame that cannot be sent is dropped, like any lost message.
+        for frame in outputs.frames { _ = transport.send(frame.bytes, to: frame.to, bulk: frame.isBulk) }
         for frame in outputs.clientFrames {
             _ = transport.send(frame.bytes, toClient: ConnectionID(rawValue: frame.to.rawValue))
         }
@@ -195,20 +196,6 @@ final class NodeLoop {
         outputs = EngineOutputs()
         for item in responses { calls.answered(item.token, item.response) }
     }
-
-    /// A frame that cannot be sent is dropped, like any lost message. But the bulk stream is opened by its first frame,
-    /// and dropping that one would delay a new member's first entries. So short bulk frames use the main stream until
-    /// the bulk stream is up, which delays no heartbeat.
-    private func send(_ frame: EngineOutputs.PeerFrame) {
-        let isSent = transport.send(frame.bytes, to: frame.to, bulk: frame.isBulk)
-        guard !isSent, frame.isBulk, frame.bytes.count <= Self.detourBytesMax, !transport.hasBulkStream(to: frame.to)
-        else {
-            return
-        }
-        _ = transport.send(frame.bytes, to: frame.to)
-    }
-
-    private static let detourBytesMax = 64 << 10
 
     /// A completion that passes a result to the engine, in a turn of its own. A journal error ends the node.
     private func inTurn<Value>(

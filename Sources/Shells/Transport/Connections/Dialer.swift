@@ -17,6 +17,9 @@ final class Dialer: DialingOwner {
     private var openSince = NIODeadline.uptimeNanoseconds(0)
     /// The error of the previous attempt.
     private var reported: TransportError.Code?
+    /// Frames that wait for the stream to open, each with the start of the process that it is meant for.
+    private var held: [(frame: [UInt8], start: UInt64)] = []
+    private var heldBytes = 0
 
     private enum State {
         case idle
@@ -42,6 +45,17 @@ final class Dialer: DialingOwner {
     func connect() {
         isWanted = true
         if case .idle = state { dial() }
+    }
+
+    /// Dials, and sends the frame if that succeeds. A lost one would be repeated only after seconds.
+    ///
+    /// - Returns: false if the queue is full.
+    func sendOnceOpen(_ frame: [UInt8], toStart start: UInt64) -> Bool {
+        guard heldBytes + frame.count <= transport.settings.bulkQueueBytesMax else { return false }
+        held.append((frame, start))
+        heldBytes += frame.count
+        connect()
+        return true
     }
 
     /// The peer is known to be alive: dials at once.
@@ -73,6 +87,7 @@ final class Dialer: DialingOwner {
     private func abandon() {
         let former = state
         state = .idle
+        (held, heldBytes) = ([], 0)
         switch former {
         case .waiting(let pause): pause.cancel()
         case .dialing(let connection), .open(let connection): connection.close()
@@ -107,7 +122,10 @@ final class Dialer: DialingOwner {
         openSince = .now()
         reported = nil
         connection.role = .peer(node, isBulk: isBulk)
+        for (frame, start) in held where start == connection.starts.count { _ = connection.send(frame) }
+        (held, heldBytes) = ([], 0)
         transport.opened(self)
+        connection.flush()
     }
 
     func drained(_ connection: Connection) {
@@ -138,6 +156,7 @@ final class Dialer: DialingOwner {
     private func failed(_ connection: Connection, _ error: TransportError) {
         guard case .dialing(let current) = state, current === connection else { return }
         isWanted = !isBulk
+        (held, heldBytes) = ([], 0)
         wait()
         transport.failed(self, error, isNew: reported != error.code)
         reported = error.code
