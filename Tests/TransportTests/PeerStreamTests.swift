@@ -242,15 +242,12 @@ import Testing
         try await Network.run { network in
             let (one, two) = try await pair(network)
             let size = 512 << 10
-            let frames = (0..<Network.settings.bulkQueueBytesMax / size).map {
-                [UInt8](repeating: UInt8($0), count: size)
-            }
-            #expect(frames.allSatisfy { one.send($0, to: 2, bulk: true) })
-            #expect(!one.send([1], to: 2, bulk: true))
-            // Their headers count only once the stream is open, so the last may not fit.
-            let expected = frames.dropLast().map { TestNode.Event.frame($0, from: 1, bulk: true) }
-            try await two.until { two.events.count >= 2 + expected.count }
-            let areEqual = two.events.dropFirst(2).starts(with: expected)
+            let count = Network.settings.bulkQueueBytesMax / Frame.size(ofPayload: size)
+            let frames = (0..<count).map { [UInt8](repeating: UInt8($0), count: size) }
+            let accepted = (frames + [frames[0]]).map { one.send($0, to: 2, bulk: true) }
+            #expect(accepted == frames.map { _ in true } + [false])
+            try await two.until { two.events.count == 2 + count }
+            let areEqual = two.events.suffix(count) == frames.map { .frame($0, from: 1, bulk: true) }[...]
             #expect(areEqual)
         }
     }

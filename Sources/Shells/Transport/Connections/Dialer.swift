@@ -51,9 +51,10 @@ final class Dialer: DialingOwner {
     ///
     /// - Returns: false if the queue is full.
     func sendOnceOpen(_ frame: [UInt8], toStart start: UInt64) -> Bool {
-        guard heldBytes + frame.count <= transport.settings.bulkQueueBytesMax else { return false }
+        let size = Frame.size(ofPayload: frame.count)
+        guard heldBytes + size <= transport.settings.bulkQueueBytesMax else { return false }
         held.append((frame, start))
-        heldBytes += frame.count
+        heldBytes += size
         connect()
         return true
     }
