@@ -275,6 +275,8 @@ def try_kubernetes():
 
     print("== two empty pods found none either, and join after a recovery")
     first.lose_volume()
+    # Until it notices, the coordinator still logs joins, and the recovery must then give up those nodes too.
+    wait("pod 2 has noticed", lambda: "majority" in sh(f"curl -sk --max-time 10 https://{third.address}:7480/readyz"))
     for pod in first, second:
         pod.start()
     for pod in first, second:
