@@ -129,7 +129,7 @@ extension Transport: ConnectionOwner {
         guard !isClosed else { return }
         let level: Logger.Level =
             switch error.code {
-            case .protocolViolation, .rejected, .timedOut, .tooSlow, .untrusted: .warning
+            case .protocolViolation, .rejected, .timedOut, .tooSlow, .untrusted: error.isTooEarly ? .debug : .warning
             default: .debug
             }
         guard level == .debug || mayLog(of: connection.remoteAddress) else { return }

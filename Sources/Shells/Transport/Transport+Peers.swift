@@ -149,7 +149,7 @@ extension Transport {
         guard !isClosed else { return }
         if isNew {
             logger.log(
-                level: error.code == .cannotConnect ? .info : .warning, "cannot reach a node",
+                level: error.code == .cannotConnect || error.isTooEarly ? .info : .warning, "cannot reach a node",
                 metadata: [
                     "peer.id": "\(dialer.node)", "peer.address": "\(dialer.address)", "bulk": "\(dialer.isBulk)",
                     "error": "\(error)",

@@ -38,11 +38,14 @@ public struct TransportError: Error, Hashable, Sendable, CustomStringConvertible
     public var message: String
     /// The other side's message, for `.rejected`.
     public var rejection: Rejection?
+    /// Whether a node has refused because it is still starting. That happens in every join, so it is no warning.
+    var isTooEarly = false
 
     init(_ code: Code, _ message: String, rejection: Rejection? = nil) {
         self.code = code
         self.message = message
         self.rejection = rejection
+        isTooEarly = rejection?.code == .notReady
     }
 
     public var description: String { message }
@@ -95,7 +98,9 @@ public struct TransportError: Error, Hashable, Sendable, CustomStringConvertible
 
     /// This side rejected the other's handshake.
     static func rejectedHere(_ rejection: Rejection) -> TransportError {
-        TransportError(.rejected, "the handshake was refused: \(rejection.message)")
+        var error = TransportError(.rejected, "the handshake was refused: \(rejection.message)")
+        error.isTooEarly = rejection.code == .notReady
+        return error
     }
 
     static func timedOut(_ what: String, after limit: Span) -> TransportError {
