@@ -252,6 +252,18 @@ import Testing
         }
     }
 
+    @Test(arguments: [Rejection.Code.notReady, .notMember])
+    func `a refusal is a warning, unless the node is only starting`(code: Rejection.Code) async throws {
+        try await Network.run { network in
+            let one = try await network.node(1)
+            let two = try await network.node(2)
+            two.refuse = { _ in Rejection(code, "no") }
+            one.setPeers([two.peer])
+            try await one.until { one.events.count >= 2 }
+            #expect(network.log.warnings.isEmpty == (code == .notReady))
+        }
+    }
+
     @Test("The delegate's refusal reaches the node that dialed, with its reason, again and again")
     func refused() async throws {
         try await Network.run { network in
