@@ -54,16 +54,19 @@ def rest(run: Run, cluster: Holdfast, name: str) -> None:
     # Between the scrapes, which cost more than the rest.
     used = [processor_seconds(node) for node in cluster.processes]
     seconds = timed(lambda: time.sleep(5 * run.seconds))
-    shares = [100 * (processor_seconds(node) - then) / seconds for node, then in zip(cluster.processes, used)]
-    frames, size = [(now - then) / (between + seconds) / len(shares) for now, then in zip(sent(), before)]
+    shares = [100 * (processor_seconds(node) - then) / seconds
+              for node, then in zip(cluster.processes, used, strict=True)]
+    frames, size = [(now - then) / (between + seconds) / len(shares)
+                    for now, then in zip(sent(), before, strict=True)]
     run.figure(f"{name}: frames sent/s", [frames])
     run.figure(f"{name}: bytes sent/s", [size])
     run.figure(f"{name}: % of a core; the range is that of the nodes", shares)
 
 
 def processor_seconds(node: Process) -> float:
-    """In nanoseconds' precision, as an idle node uses few clock ticks."""
-    return sum(int(file.read_text().split()[0]) for file in pathlib.Path(f"/proc/{node.pid}/task").glob("*/schedstat")) / 1e9
+    """More precise than `Process.seconds`, as an idle node uses few clock ticks."""
+    threads = pathlib.Path(f"/proc/{node.pid}/task").glob("*/schedstat")
+    return sum(int(file.read_text().split()[0]) for file in threads) / 1e9
 
 
 def after_pause(cluster: Holdfast) -> float:
