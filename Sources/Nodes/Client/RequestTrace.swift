@@ -55,7 +55,7 @@ package enum RequestTrace {
 }
 
 extension Tracer {
-    /// Nil if the tracer does not support W3C Trace Context.
+    /// Nil if the tracer does not support W3C Trace Context. Its other fields do not travel between nodes.
     package func traceparent(of context: InstrumentationContext) -> Traceparent? {
         var fields: [String: String] = [:]
         inject(context, into: &fields, using: TraceFields())
@@ -64,22 +64,17 @@ extension Tracer {
 
     package func context(of parent: Traceparent) -> InstrumentationContext {
         var context = InstrumentationContext.topLevel
-        extract(parent, into: &context, using: TraceFields())
+        var fields = ["traceparent": parent.description]
+        fields["tracestate"] = parent.state
+        extract(fields, into: &context, using: TraceFields())
         return context
     }
 }
 
-/// Only the fields of W3C Trace Context travel between nodes.
 private struct TraceFields: Injector, Extractor {
     func inject(_ value: String, forKey key: String, into fields: inout [String: String]) { fields[key] = value }
 
-    func extract(key: String, from parent: Traceparent) -> String? {
-        switch key {
-        case "traceparent": parent.description
-        case "tracestate": parent.state
-        default: nil
-        }
-    }
+    func extract(key: String, from fields: [String: String]) -> String? { fields[key] }
 }
 
 /// The tracer that the program has bootstrapped (`InstrumentationSystem.bootstrap`); nil without one.
