@@ -105,7 +105,7 @@ case_what_cannot_be_written_in_a_container_is_named() {
     start_node data
     local -a inside=("$root/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume")
     expect 74 "/: Read-only file system" "${inside[@]}" token create a --role read
-    expect 74 "/: Read-only file system" "${inside[@]}" cluster backup --to /backup --connect "$HOLDFAST_CONNECT"
+    expect 74 "/ cannot be written: Read-only file system" "${inside[@]}" cluster backup --to /backup --connect "$HOLDFAST_CONNECT"
     expect 74 "Read-only file system. Nothing was made. Name another one with --directory" "${inside[@]}" certificates ca
     expect 74 "Read-only file system. Nothing was made. Name another one with --folder" "${inside[@]}" demo
     expect 74 "Read-only file system. Nothing was made. Name another one with --folder" "${inside[@]}" crash-test --seconds 1

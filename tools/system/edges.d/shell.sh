@@ -153,6 +153,9 @@ case_a_trimmed_journal_restores_to_what_it_has() {
     HOLDFAST_CHECKPOINT_ENTRIES=20 start_node data --shards 1 --retain 5
     local number
     for number in $(seq 60); do holdfast counter increment a >/dev/null; done
+    # So that the next command cannot be the one that causes a checkpoint.
+    stop_node
+    start_node data --retain 5
     sleep 1.1
     local time
     time=$(date -u +%Y-%m-%dT%H:%M:%SZ)
