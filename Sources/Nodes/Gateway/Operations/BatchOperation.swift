@@ -10,7 +10,7 @@ extension HTTPOperation {
     /// Needs only the role of a query: each request in it is authorized by itself.
     static let batch = HTTPOperation(
         .post, "/v1/batch", id: "batch", "Send up to \(Batch.requestsMax) commands and queries; not atomic",
-        role: .read, scope: .entities, label: "batch", body: .required(.record(["requests": Batch.schema])),
+        role: .read, scope: .entities, label: "batch", body: .required(.record(["requests": Batch.schema]).closed),
         responses: Responses().errors(400, 401, 403, 413, 415, 503).adding(
             200, "For each request, in their order, the status and body that it would get alone",
             .record(["results": .list(of: resultSchema)])),
@@ -35,7 +35,8 @@ struct Batch {
             optional: [
                 "command": .name, "query": .name, "payload": [:], "key": Parameter.idempotencyKey.schema,
                 "ifRevision": .revision,
-            ]),
+            ]
+        ).closed,
     ]
 
     private let http: APIRequest

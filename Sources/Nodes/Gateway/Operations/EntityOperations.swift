@@ -55,15 +55,18 @@ extension HTTPOperation {
 
 extension Parameter {
     fileprivate init(_ parameter: ListParameter) {
-        let isBounded = parameter != .prefix
-        self.init(parameter.rawValue, parameter.summary, isBounded ? ["type": "string", "maxLength": 1_024] : .text)
+        var schema: JSONObject = ["type": "string"]
+        if aggregatedValues.contains(parameter) { schema["minLength"] = 1 }
+        if parameter != .prefix { schema["maxLength"] = 1_024 }
+        self.init(parameter.rawValue, parameter.summary, .object(schema))
     }
 
     fileprivate static let after = Parameter("after", "The value of next on the previous page.")
 }
 
 private let listParameters: [ListParameter] = [.condition, .select, .prefix, .order]
-private let aggregateParameters: [ListParameter] = [.sum, .min, .max] + ListParameter.filters
+private let aggregatedValues: [ListParameter] = [.sum, .min, .max]
+private let aggregateParameters = aggregatedValues + ListParameter.filters
 
 extension APIRequest {
     /// These parameters of the URL, narrowed to the ids that the token allows.
@@ -93,7 +96,7 @@ private func list(_ request: APIRequest) async throws -> Answer {
 }
 
 private func aggregate(_ request: APIRequest) async throws -> Answer {
-    for parameter in [ListParameter.sum, .min, .max] { try parameter.require(request.text(Parameter(parameter))) }
+    for parameter in aggregatedValues { try parameter.require(request.text(Parameter(parameter))) }
     let query = try request.listQuery(aggregateParameters)
     return Answer(json: try await request.questions(about: request.target.kind).aggregate(query))
 }
@@ -103,7 +106,7 @@ private func aggregate(_ request: APIRequest) async throws -> Answer {
 extension Parameter {
     fileprivate static let revision = Parameter("revision", "The state after that many events.", .revision)
     fileprivate static let at = Parameter(
-        "at", "The state after the events that were recorded up to this time.",
+        "at", "The state after the events that were recorded up to this time. Not together with revision.",
         ["type": "string", "format": "date-time"])
 }
 

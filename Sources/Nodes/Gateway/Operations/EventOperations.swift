@@ -12,7 +12,9 @@ extension HTTPOperation {
             .get, "/v1/entities/{kind}/{id}/events", id: "{kind}-events",
             "List an entity's events, oldest first; follow them with `Accept: text/event-stream`",
             role: .read, scope: .entities, label: "events", parameters: [.consistency, .after, .limit],
-            responses: .read(.record(["events": .list(of: eventSchema), "more": .flag])), handler: listEvents)
+            responses: .read(.record(["events": .list(of: eventSchema), "more": .flag]))
+                .adding(409, "The entity has no such revision, as after a restore"),
+            handler: listEvents)
     ]
 }
 

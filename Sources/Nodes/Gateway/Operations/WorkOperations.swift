@@ -16,7 +16,7 @@ extension HTTPOperation {
         HTTPOperation(
             .post, "/v1/outbox/retry", id: "retryWork", "Retry parked items: one, all, or a kind's or handler's",
             role: .operate,
-            body: .required(.record([:], optional: ["id": workID, "all": .flag, "kind": .text, "handler": .text])),
+            body: .required(selectionSchema),
             handler: retry),
         HTTPOperation(
             .post, "/v1/outbox/drop", id: "dropWork", "Drop a message or effect",
@@ -80,6 +80,21 @@ private func outbox(_ request: APIRequest) async throws -> Answer {
 
 /// A shard and a number in it, such as `account/3-17`.
 private let workID = JSONValue.matching(JSONValue.shardPattern + "-(0|[1-9][0-9]{0,17})")
+
+/// Either an id, or what selects many.
+private let selectionSchema = JSONValue.record(
+    [:], optional: ["id": workID, "all": .flag, "kind": .text, "handler": .text]
+).adding(
+    "oneOf",
+    [
+        ["required": ["id"]],
+        [
+            "anyOf": [
+                ["required": ["all"], "properties": ["all": ["const": true]]], ["required": ["kind"]],
+                ["required": ["handler"]],
+            ]
+        ],
+    ])
 
 private struct WorkSelection: Codable {
     var id: String?

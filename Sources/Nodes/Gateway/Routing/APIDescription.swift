@@ -12,7 +12,7 @@ struct APIDescription {
 
     init(kinds: [KindRuntime], application: [HTTPOperation] = []) {
         for kind in kinds {
-            let schema = EntitySchema(kind.entity)
+            let schema = kind.entity == Counter.self ? Self.counterSchema : EntitySchema(kind.entity)
             for operation in HTTPOperation.all where operation.path.contains("{kind}") {
                 let messages: [EntitySchema.Message?] =
                     operation.path.hasSuffix("{command}")
@@ -24,6 +24,17 @@ struct APIDescription {
         }
         for operation in HTTPOperation.all where !operation.path.contains("{kind}") { add(operation, Placeholders()) }
         for operation in application { add(operation, Placeholders()) }
+    }
+
+    /// A derived schema shows neither ranges nor which members are refused. Those of the built-in kind are known.
+    private static var counterSchema: EntitySchema {
+        var schema = EntitySchema(Counter.self)
+        for (position, command) in schema.commands.enumerated() where command.name != "increment" {
+            var members = command.body["properties"]?.object ?? [:]
+            if members["expiresIn"] != nil { members["expiresIn"] = .nullable(.integer(in: Counter.Add.expiryRange)) }
+            schema.commands[position].body = command.body.adding("properties", .object(members)).closed
+        }
+        return schema
     }
 
     var json: JSONValue {
@@ -209,6 +220,15 @@ extension JSONValue {
         if !required.isEmpty { schema["required"] = .array(required.keys.map { .string($0) }) }
         schema["properties"] = .object(JSONObject((required.members + optional.members).map { ($0.key, $0.value) }))
         return .object(schema)
+    }
+
+    /// The same object, without other members.
+    var closed: JSONValue { adding("additionalProperties", false) }
+
+    func adding(_ keyword: String, _ value: JSONValue) -> JSONValue {
+        var members = object ?? [:]
+        members[keyword] = value
+        return .object(members)
     }
 
     static func error(_ details: JSONObject) -> JSONValue {
