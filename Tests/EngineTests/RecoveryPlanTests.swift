@@ -58,6 +58,20 @@ import Testing
         }
     }
 
+    @Test func `a node that joins once the recovery is recorded need not answer`() throws {
+        var surveys = try [survey(1), survey(2)]
+        let record = try RecoveryPlan(surveys, lost: lost).record
+        surveys[0].peers = [Survey.Reachability(node: NodeID(6), address: "a:6", isInReach: false)]
+        #expect(throws: RecoveryRefusal.silent([NodeID(6)])) { try RecoveryPlan(surveys, lost: lost) }
+        for number in 0...1 {
+            (surveys[number].lineage, surveys[number].recoveries) = (lost, [record])
+            surveys[number].logs.append(surveys[number].logs[1])
+            surveys[number].logs[2].group = GroupID(2)
+            for group in 0...2 { surveys[number].logs[group].isServing = number == 0 }
+        }
+        #expect(try RecoveryPlan(surveys, lost: lost).isDone)
+    }
+
     @Test func `a node that any survivor can reach does not count as lost`() throws {
         var surveys = try [survey(1), survey(2)]
         surveys[1].peers = [Survey.Reachability(node: nodes[3], address: "a:1", isInReach: true)]

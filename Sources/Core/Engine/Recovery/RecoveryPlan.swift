@@ -34,7 +34,6 @@ package struct RecoveryPlan: Sendable {
         let logs = Dictionary(grouping: surveys.flatMap(\.logs), by: \.group)
         try Self.checkStopped(lost, surveys, broken)
         guard let directory = Self.newestDirectory(surveys, logs, broken) else { throw .noDirectory }
-        try Self.checkMembers(surveys, directory, lineage, broken)
         kinds = directory.kinds
         hasBegun = surveys.contains { $0.lineage == lineage }
 
@@ -55,6 +54,8 @@ package struct RecoveryPlan: Sendable {
             }
             epoch = max(epoch, min(decided.epoch, Term.epochMax) + 1)
         }
+        // Only now, as waiting nodes join as soon as the directory has an owner again, and nothing depends on them.
+        try Self.checkMembers(surveys, directory, lineage, broken)
         guard !lineage.isEmpty, !groups.allSatisfy(\.canElect) || broken.contains(.recoverWithMajority) else {
             throw .majorityAlive(groups.compactMap(\.majority), kinds)
         }
