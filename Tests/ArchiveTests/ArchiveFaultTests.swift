@@ -24,6 +24,8 @@ import Testing
             // Their entries stay, as they are fewer than the node keeps.
             try await test.add(15)
             _ = try await test.wallets["alice"].erase()
+            // An archive that begins while the node trims must begin again.
+            try await test.awaitTrimming(leaving: 20)
             let (saved, empty) = (test.folder + "/saved", test.folder + "/empty")
             try FileManager.default.copyItem(atPath: test.path, toPath: saved)
             try FileManager.default.createDirectory(atPath: empty, withIntermediateDirectories: false)

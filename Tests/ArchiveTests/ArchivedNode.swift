@@ -168,6 +168,17 @@ struct ArchivedNode {
         }
     }
 
+    /// Waits until the node has trimmed all that it will.
+    func awaitTrimming(leaving count: UInt64) async throws {
+        for shard in try await node.status().shards where shard.group != .directory {
+            while true {
+                let replica = try await node.replicaStatus(of: shard.group, on: shard.voters[0])
+                if replica.first.rawValue + count > replica.committed.rawValue { break }
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
+    }
+
     /// The balances after `journal restore --partial`.
     func partlyRestored(_ ids: [String]) async throws -> [Int] {
         let target = folder + "/" + UUID().uuidString
