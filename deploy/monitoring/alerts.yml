@@ -227,7 +227,7 @@ groups:
           summary: 'Prometheus cannot scrape a node that the others reach, and misses its disk and certificate'
           runbook: 'Read the target''s error in Prometheus. Check the node''s HTTP port, tokens and certificate.'
       - alert: HoldfastNodeFlapping
-        expr: 'changes(holdfast_starts_total[30m]) >= 3 or on (job, namespace) changes((min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="node-unreachable"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="node-unreachable"} unless on (job, namespace) holdfast_coordinator > 0)))[30m:]) >= 3'
+        expr: 'changes(holdfast_starts_total[30m]) >= 3 or on (job, namespace) count_over_time((min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="node-unreachable"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="node-unreachable"} unless on (job, namespace) holdfast_coordinator > 0)) unless min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="node-unreachable"} offset 15s and on (job, namespace, instance) holdfast_coordinator offset 15s > 0) or (holdfast_problem_start_time_seconds{problem="node-unreachable"} offset 15s unless on (job, namespace) holdfast_coordinator offset 15s > 0)))[30m:15s]) >= 4'
         for: 15s
         labels: {severity: warning}
         annotations:

@@ -66,10 +66,12 @@ struct Alert {
             + "max by (\(cluster)) (holdfast_peers_connected) >= count by (\(cluster)) (holdfast_peers_connected)"
     }
 
-    /// Each outage may be too short for `HoldfastNodeUnreachable`, but has another start time. A node that restarts
-    /// is also unreachable, which needs no second alert.
+    /// Each outage may be too short for `HoldfastNodeUnreachable`. This counts their beginnings, as the start time
+    /// of one outage changes with the nodes that report it. A node that restarts is also unreachable, which needs no
+    /// second alert.
     private static var flapping: String {
-        "changes(holdfast_starts_total[30m]) >= 3 or on (\(cluster)) changes((\(starts(of: .nodeUnreachable)))[30m:]) >= 3"
+        let begins = "\(starts(of: .nodeUnreachable)) unless \(starts(of: .nodeUnreachable, modifier: " offset 15s"))"
+        return "changes(holdfast_starts_total[30m]) >= 3 or on (\(cluster)) count_over_time((\(begins))[30m:15s]) >= 4"
     }
 
     /// Nodes whose types of problem are not exactly those of this program. Every release has `holdfast_replicas`.
@@ -100,10 +102,10 @@ struct Alert {
 extension Alert {
     /// One series for each problem of a type, however many nodes report it. What a node says about the reach of others
     /// counts only if it has a coordinator, or if no node has: otherwise it is cut off itself.
-    private static func starts(of type: ProblemType) -> String {
-        var series = #"holdfast_problem_start_time_seconds{problem="\#(type.rawValue)"}"#
+    private static func starts(of type: ProblemType, modifier: String = "") -> String {
+        var series = #"holdfast_problem_start_time_seconds{problem="\#(type.rawValue)"}\#(modifier)"#
         if type.dependsOnReach {
-            let connected = "holdfast_coordinator > 0"
+            let connected = "holdfast_coordinator\(modifier) > 0"
             series =
                 "(\(series) and on (\(cluster), instance) \(connected)) or (\(series) unless on (\(cluster)) \(connected))"
         }
