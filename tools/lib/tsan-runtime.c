@@ -7,6 +7,15 @@
 #define SWIFT __attribute__((swiftcall))
 #define SELF __attribute__((swift_context))
 #define ASYNC __attribute__((swiftasynccall))
+#define ASYNC_CONTEXT __attribute__((swift_async_context))
+
+// The beginning of an async function's context, which is part of Swift's ABI.
+typedef struct Context Context;
+typedef ASYNC void Resume(ASYNC_CONTEXT Context *context);
+struct Context {
+    Context *parent;
+    Resume *resume;
+};
 
 #define LOCK "$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF"
 #define UNLOCK "$s15Synchronization12_MutexHandleV11_unlockSlowyyF"
@@ -18,7 +27,7 @@ __attribute__((weak)) SWIFT void *swift_task_getCurrent(void);
 
 static SWIFT void (*original_lock)(uint32_t thread, SELF void *mutex);
 static SWIFT void (*original_unlock)(SELF void *mutex);
-static ASYNC void (*original_await)(void *context);
+static ASYNC void (*original_await)(Context *context);
 
 __attribute__((constructor)) static void find_originals(void) {
     original_lock = dlsym(RTLD_NEXT, LOCK);
@@ -39,8 +48,17 @@ SWIFT void unlock(SELF void *mutex) {
     original_unlock(mutex);
 }
 
-// The runtime releases the task's address when it resumes a continuation.
-ASYNC void swift_continuation_await(void *context) {
+// Set for the duration of one call, as the runtime calls `resume` only if the task need not suspend.
+static _Thread_local Resume *original_resume;
+
+// The runtime has released the task's address when it resumed the continuation.
+static ASYNC void resume(ASYNC_CONTEXT Context *context) {
     if (__tsan_acquire) __tsan_acquire(swift_task_getCurrent());
+    return original_resume(context);
+}
+
+ASYNC void swift_continuation_await(Context *context) {
+    original_resume = context->resume;
+    context->resume = resume;
     return original_await(context);
 }
