@@ -41,7 +41,7 @@ enum FuzzTarget: String, CaseIterable, Sendable {
                 let response = try reader.readResponse()
                 return { $0.write(response) }
             }
-        case .entry: try same(EntryRecord(encoded: bytes).encoded(), as: bytes)
+        case .entry: try entry(bytes)
         case .configuration: try decodeConfiguration(bytes)
         case .checkpoint: try same(ShardCheckpoint(encoded: bytes).encoded(), as: bytes)
         case .json: try json(bytes)
@@ -59,6 +59,16 @@ enum FuzzTarget: String, CaseIterable, Sendable {
         case .erasures: try erasures(bytes)
         case .listing: try listing(bytes)
         }
+    }
+
+    /// The digest in a record of format 2 is checked with its entry, not by the decoder.
+    private func entry(_ bytes: [UInt8]) throws {
+        let encoded = try EntryRecord(encoded: bytes).encoded()
+        guard bytes[0] == 2, encoded.count == bytes.count else { return try same(encoded, as: bytes) }
+        let digest = Int(bytes[1]) - 8..<Int(bytes[1])
+        var sealed = bytes
+        sealed[digest] = encoded[digest]
+        try same(encoded, as: sealed)
     }
 
     /// Splits the bytes as the first byte says, as a network may do.
