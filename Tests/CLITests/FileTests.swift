@@ -184,13 +184,14 @@ import Testing
         }
     }
 
-    @Test(.enabled(if: geteuid() != 0, "root may write everywhere"))
-    func `a folder that is not writable is found before the work`() throws {
-        try inFolder { folder in
-            try FileManager.default.createDirectory(atPath: folder + "/closed", withIntermediateDirectories: true)
-            chmod(folder + "/closed", 0o500)
-            defer { chmod(folder + "/closed", 0o700) }
-            #expect { try NewFolder(folder + "/closed/new", for: "restore") } throws: {
+    @Test func `a folder that is not writable is found before the work`() async {
+        await #expect(processExitsWith: .success) {
+            // Root may write everywhere.
+            if geteuid() == 0 { try #require(setuid(65_534) == 0) }
+            let folder = "/tmp/holdfast-closed-\(UUID().uuidString)"
+            try #require(mkdir(folder, 0o500) == 0)
+            defer { rmdir(folder) }
+            #expect { try NewFolder(folder + "/new", for: "restore") } throws: {
                 ($0 as? CommandFailure)?.kind == .journal
             }
         }

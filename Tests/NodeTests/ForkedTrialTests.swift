@@ -27,8 +27,9 @@ import Testing
     @Test func `work that exhausts its processor time is proven to loop`() async {
         var limits = ForkedTrial.Limits()
         limits.cpuSeconds = 1
+        // The thread sanitizer delivers a signal only within certain calls, such as this one.
         #expect(
-            await dryRun(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: true))
+            await dryRun(3, limits) { number in while number == 1 { time(nil) } } == .ended(after: 1, isProof: true))
     }
 
     @Test func `slow work in a batch ends the fork early, and proves nothing`() async {
