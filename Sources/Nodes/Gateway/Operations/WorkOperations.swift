@@ -82,19 +82,13 @@ private func outbox(_ request: APIRequest) async throws -> Answer {
 private let workID = JSONValue.matching(JSONValue.shardPattern + "-(0|[1-9][0-9]{0,17})")
 
 /// Either an id, or what selects many.
-private let selectionSchema = JSONValue.record(
-    [:], optional: ["id": workID, "all": .flag, "kind": .text, "handler": .text]
-).adding(
-    "oneOf",
-    [
-        ["required": ["id"]],
-        [
-            "anyOf": [
-                ["required": ["all"], "properties": ["all": ["const": true]]], ["required": ["kind"]],
-                ["required": ["handler"]],
-            ]
-        ],
-    ])
+private let selectionSchema: JSONValue = {
+    let many: [JSONValue] = [.record(["all": ["const": true]]), .record(["kind": .text]), .record(["handler": .text])]
+    let members: JSONObject = [
+        "id": .nullable(workID), "all": .nullable(.flag), "kind": .nullable(.text), "handler": .nullable(.text),
+    ]
+    return JSONValue.record([:], optional: members).adding("oneOf", [.record(["id": .text]), ["anyOf": .array(many)]])
+}()
 
 private struct WorkSelection: Codable {
     var id: String?
