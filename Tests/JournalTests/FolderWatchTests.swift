@@ -1,3 +1,4 @@
+import CHoldfastSQLite
 import Foundation
 import HoldfastEngine
 import HoldfastPrimitives
@@ -70,6 +71,22 @@ import Testing
         // This is permanent, even if the file returns.
         #expect(journalError { try file.write(batch { $0.append(group1, more) }) }?.code == .failed)
         #expect(journalError { try file.close() } == nil)
+    }
+
+    @Test func `a database that was emptied is noticed although a copy of the WAL has made it as long as before`()
+        throws
+    {
+        let folder = Folder()
+        var maker = LogMaker()
+        let file = try JournalFile.withGroup(folder)
+        try file.connection.copyWAL(SQLITE_CHECKPOINT_PASSIVE)
+        try file.write(batch { $0.append(group1, maker.increments(1)) })
+        let path = folder.path + "/journal.db"
+        let bytes = try #require(try FileManager.default.attributesOfItem(atPath: path)[.size] as? Int)
+        try #require(bytes > 3 * JournalFile.pageBytes && truncate(path, 0) == 0 && truncate(path, off_t(bytes)) == 0)
+        let error = journalError { try file.write(batch { $0.append(group1, maker.increments(1)) }) }
+        #expect(error?.message.contains("journal.db has lost its beginning") == true)
+        try? file.close()
     }
 
     @Test func `files that cannot be opened for a moment do not count as replaced`() throws {

@@ -147,7 +147,7 @@ final class FolderLock {
 /// then, but are gone after a restart.
 ///
 /// Checked before a batch is reported durable, before the WAL is copied, and regularly when idle. Each check takes
-/// eight system calls.
+/// nine system calls.
 struct FolderWatch {
     private let folder: String
     private let database: String
@@ -156,6 +156,8 @@ struct FolderWatch {
     private let opened: [(path: String, status: FileStatus)]
     /// The greatest length of the database seen so far.
     private var databaseBytes: Int
+    /// Whether the page at `constantPage` has been seen in the database's file. At first it is only in the WAL.
+    private var hasConstantPage = false
     /// The WAL's salt and length when it was last found complete.
     private var known: WALExtent?
 
@@ -173,6 +175,9 @@ struct FolderWatch {
 
     /// The pause before a second look, as another program may be changing the files legitimately.
     private static let pauseMilliseconds: UInt32 = 10
+
+    /// The offset of the third page. It is the root of `migrations`, so it is never empty, and hardly ever written again.
+    private static let constantPage = 2 * JournalFile.pageBytes
 
     /// Describes what is wrong with the files; nil if they are the ones that were opened and long enough.
     mutating func problem(_ connection: Connection, _ files: any FileSystem) -> String? {
@@ -201,6 +206,11 @@ struct FolderWatch {
         // VACUUM makes the database smaller, with fewer pages.
         guard database.bytes >= min(databaseBytes, extent.pages * JournalFile.pageBytes) else {
             return ("journal.db has been shortened to \(database.bytes) bytes", false)
+        }
+        // A database that was emptied during a copy of the WAL is long enough again, but has holes.
+        if let word = connection.databaseWord(at: Self.constantPage) {
+            guard word != 0 || !hasConstantPage else { return ("journal.db has lost its beginning", false) }
+            hasConstantPage = word != 0
         }
         guard file.bytes >= extent.bytes else {
             return ("journal.db-wal has been shortened to \(file.bytes) bytes", false)

@@ -310,9 +310,13 @@ extension Connection {
     private static let shortRead = SQLITE_IOERR | 2 << 8
 
     /// Reads eight bytes of the WAL through SQLite's own descriptor: zeros beyond its end, nil if the read fails.
-    func walWord(at offset: Int) -> UInt64? {
-        guard let file = Self.file(of: handle, SQLITE_FCNTL_JOURNAL_POINTER), let methods = file.pointee.pMethods
-        else { return nil }
+    func walWord(at offset: Int) -> UInt64? { word(at: offset, of: SQLITE_FCNTL_JOURNAL_POINTER) }
+
+    /// The same for the database's file.
+    func databaseWord(at offset: Int) -> UInt64? { word(at: offset, of: SQLITE_FCNTL_FILE_POINTER) }
+
+    private func word(at offset: Int, of which: Int32) -> UInt64? {
+        guard let file = Self.file(of: handle, which), let methods = file.pointee.pMethods else { return nil }
         var word: UInt64 = 0
         let result = methods.pointee.xRead(file, &word, Int32(MemoryLayout.size(ofValue: word)), Int64(offset))
         return result == SQLITE_OK || result == Self.shortRead ? word : nil
