@@ -8,7 +8,21 @@ start_store() {
     openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=store -addext subjectAltName=IP:127.0.0.1 \
         -keyout store.key -out store.pem 2>store.log
     # It checks signatures and permissions after the four requests below.
-    INITIAL_NO_AUTH_ACTION_COUNT=4 moto_server --port 5000 --ssl-cert store.pem --ssl-key store.key >>store.log 2>&1 &
+    INITIAL_NO_AUTH_ACTION_COUNT=4 python3 - --port 5000 --ssl-cert store.pem --ssl-key store.key >>store.log 2>&1 <<'END' &
+import threading
+from moto.s3.responses import S3Response
+from moto.server import main
+
+# moto checks If-None-Match and stores the object in two steps, so several writers of one name could succeed.
+lock, put_object = threading.Lock(), S3Response.put_object
+
+def put_alone(response: S3Response) -> object:
+    with lock:
+        return put_object(response)
+
+S3Response.put_object = put_alone
+main()
+END
     store=$!
     disown
     within 90 grep -q "Running on" store.log
