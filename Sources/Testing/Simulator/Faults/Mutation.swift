@@ -157,7 +157,7 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 46, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 87, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
