@@ -174,7 +174,7 @@ extension [UInt8] {
 extension Parameter {
     fileprivate static let members = Parameter(
         "members", in: .restOfQuery, "The query's members by name, each read as its type.",
-        ["type": "object", "additionalProperties": true])
+        ["type": "object", "additionalProperties": .text])
 }
 
 private let queryResponses = Responses.read(.record(["reply": "{reply}", "revision": .count])).errors(413, 415)
