@@ -85,7 +85,7 @@ struct Scenario {
         drawKeyWindows(seed: seed)
     }
 
-    /// Every node gets replicas, and faults go on after the last node has joined.
+    /// There are enough shards for all nodes, and faults last longer, as the joins take a part of that time.
     private mutating func enlarge(to count: Int) {
         nodes = count
         shards = Int.random(in: (count + 1) / 2...2 * count, using: &generator)

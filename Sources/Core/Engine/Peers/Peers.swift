@@ -10,8 +10,7 @@ struct Peers {
     /// Their ids, sorted, and their states in the same order. For so few numbers a scan is faster than a hash.
     private(set) var order: [NodeID] = []
     private(set) var all: [PeerState] = []
-    /// The positions of those that have messages to send. Visiting all in each turn would cost the square of their number,
-    /// as each also causes turns.
+    /// The positions of those with messages to send. Each peer causes turns, so a turn must not visit all of them.
     private var addressed: [Int] = []
 
     subscript(peer: NodeID) -> PeerState? { order.firstIndex(of: peer).map { all[$0] } }

@@ -54,7 +54,7 @@ package struct RecoveryPlan: Sendable {
             }
             epoch = max(epoch, min(decided.epoch, Term.epochMax) + 1)
         }
-        // Only now, as waiting nodes join as soon as the directory has an owner again, and nothing depends on them.
+        // A recovery that is already recorded skips this check: new nodes may have joined since, and need not answer.
         try Self.checkMembers(surveys, directory, lineage, broken)
         guard !lineage.isEmpty, !groups.allSatisfy(\.canElect) || broken.contains(.recoverWithMajority) else {
             throw .majorityAlive(groups.compactMap(\.majority), kinds)

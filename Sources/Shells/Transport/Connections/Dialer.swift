@@ -47,7 +47,7 @@ final class Dialer: DialingOwner {
         if case .idle = state { dial() }
     }
 
-    /// Dials, and sends the frame if that succeeds. A lost one would be repeated only after seconds.
+    /// Keeps the frame until the stream is open. If it were dropped, its sender would wait seconds to repeat it.
     ///
     /// - Returns: false if the queue is full.
     func sendOnceOpen(_ frame: [UInt8], toStart start: UInt64) -> Bool {
