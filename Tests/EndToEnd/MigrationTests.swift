@@ -6,7 +6,7 @@ import HoldfastTesting
 import Testing
 
 extension EndToEnd {
-    /// Starts the folders in `Golden`, which earlier releases wrote.
+    /// Starts the folders in `Golden`, which the releases wrote.
     @Suite struct Migration {
         @Test(arguments: [("0.1.0", 1), ("0.1.0", 3), ("0.2.0", 3)])
         func `a cluster of the first format is migrated when it starts`(release: String, count: Int) async throws {
@@ -44,8 +44,8 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: [("0.3.0-3", 3), ("0.3.0-floor2", 2)])
-        func `a cluster of release 0_3 keeps its keys, timers and erasures, and delivers its open messages`(
+        @Test(arguments: [("0.3.0-3", 3), ("0.3.0-floor2", 2), ("0.4.0-3", 4)])
+        func `a cluster of a release keeps its keys, timers and erasures, and delivers its open messages`(
             archive: String, format: Int
         ) async throws {
             try await Stage.run { stage in
@@ -70,8 +70,8 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: ["0.3.0-3", "0.3.0-floor2"], [("restore", "backup"), ("import", "export.jsonl")])
-        func `a backup or export of release 0_3 becomes a cluster`(
+        @Test(arguments: ["0.3.0-3", "0.3.0-floor2", "0.4.0-3"], [("restore", "backup"), ("import", "export.jsonl")])
+        func `a backup or export of a release becomes a cluster`(
             archive: String, source: (command: String, file: String)
         ) async throws {
             try await Stage.run { stage in
