@@ -4,13 +4,14 @@ import HoldfastProcesses
 import Testing
 
 extension EndToEnd {
+    /// CI runs the long tests too, as `tools/test --long documents`.
     @Suite struct Readme {
-        @Test(arguments: ReadmeScript.everywhere.filter { !$0.usesRedis })
+        @Test(.long, arguments: ReadmeScript.everywhere.filter { !$0.usesRedis })
         func `the commands of the documents do what they say`(_ script: ReadmeScript) async throws {
             try await run(script)
         }
 
-        @Test(.needs("redis-server"), arguments: ReadmeScript.everywhere.filter(\.usesRedis))
+        @Test(.long, .needs("redis-server"), arguments: ReadmeScript.everywhere.filter(\.usesRedis))
         func `the commands of the documents that use Redis do what they say`(_ script: ReadmeScript) async throws {
             try await run(script)
         }

@@ -220,7 +220,8 @@ import Testing
         let folder = Folder()
         let isBirth = work.testDescription == "birth"
         // All other works begin by opening the same journal, so a short run fails those calls for one of them.
-        // It also leaves lasting failures to that one, as the journal stops at the first.
+        // It also leaves lasting failures to that one, as the journal stops at the first. Of the others' calls it fails
+        // every third.
         let isAbridged = !isLongRun && !isBirth && work.testDescription != "append"
         var (prepared, log, history) = try prepare(folder)
         if isBirth { prepared = FaultyDisk() }
@@ -266,7 +267,7 @@ import Testing
                 let later = try JournalSnapshot(folder, disk)
                 let isDurable = later == found
                 #expect(isDurable, "\(context), then a power cut: \(later.ends) and not \(found.ends)")
-                number += 1
+                number += isAbridged ? 3 : 1
             }
             #expect(number > first + 1, "no call of the work failed")
             // Not the exact number: the slower a run is, the more often it checks the folder.
