@@ -29,6 +29,24 @@ import Testing
         }
     }
 
+    @Test("A connection is freed after its end, also if it never opened", arguments: [true, false])
+    func freed(isListening: Bool) async throws {
+        try await Network.run { network in
+            let node = try await network.node(1)
+            if !isListening { try await node.transport.close().get() }
+            weak var connection: ClientConnection?
+            do {
+                let client = network.client(to: node.address)
+                connection = client.connection
+                try await client.until { client.welcome != nil || client.end != nil }
+                #expect((client.welcome != nil) == isListening)
+                client.connection.close()
+                try await client.until { client.end != nil }
+            }
+            try await network.eventually { connection == nil }
+        }
+    }
+
     @Test("A node can disconnect a client, which first gets its queued frames")
     func disconnected() async throws {
         try await Network.run { network in

@@ -102,6 +102,8 @@ public final class ClientConnection {
         logger.debug(
             "a connection to a node has ended", metadata: ["remote.address": "\(address)", "error": "\(error)"])
         let callback = onClose
+        // The handler refers to this object, so neither would be freed.
+        connection = nil
         onOpen = nil
         onFrame = nil
         onReadCycleEnd = nil
