@@ -4,7 +4,7 @@ import HoldfastProcesses
 import Testing
 
 extension EndToEnd {
-    /// CI runs the long tests too, as `tools/test --long documents`.
+    /// CI runs the tests marked `.long` here, with `tools/test --long documents`.
     @Suite struct Readme {
         @Test(.long, arguments: ReadmeScript.everywhere.filter { !$0.usesRedis })
         func `the commands of the documents do what they say`(_ script: ReadmeScript) async throws {

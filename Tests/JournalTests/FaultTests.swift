@@ -220,8 +220,8 @@ import Testing
         let folder = Folder()
         let isBirth = work.testDescription == "birth"
         // All other works begin by opening the same journal, so a short run fails those calls for one of them.
-        // It also leaves lasting failures to that one, as the journal stops at the first. Of the others' calls it fails
-        // every third.
+        // It also leaves lasting failures to that one, as the journal stops at the first.
+        // In the remaining works, a short run fails only every third call.
         let isAbridged = !isLongRun && !isBirth && work.testDescription != "append"
         var (prepared, log, history) = try prepare(folder)
         if isBirth { prepared = FaultyDisk() }

@@ -102,7 +102,7 @@ public final class ClientConnection {
         logger.debug(
             "a connection to a node has ended", metadata: ["remote.address": "\(address)", "error": "\(error)"])
         let callback = onClose
-        // The handler refers to this object, so neither would be freed.
+        // Breaks a reference cycle: the connection holds this object as its owner.
         connection = nil
         onOpen = nil
         onFrame = nil
