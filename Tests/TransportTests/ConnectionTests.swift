@@ -6,7 +6,17 @@ import Testing
 @testable import HoldfastTransport
 
 /// A connection's handler on a channel without a socket, with a clock that the test controls.
-@Suite struct ConnectionTests {
+@Suite final class ConnectionTests {
+    private var attached: [(channel: EmbeddedChannel, owner: Owner)] = []
+
+    // A channel is freed only after it is closed.
+    deinit {
+        for (channel, owner) in attached {
+            owner.onFrame = nil
+            _ = try? channel.finish(acceptAlreadyClosed: true)
+        }
+    }
+
     @Test("A hello that comes byte by byte is welcomed, and the frames behind it are delivered")
     func acceptsByteByByte() throws {
         let (channel, owner, _) = try accepted()
@@ -224,6 +234,7 @@ import Testing
             id: ConnectionID(rawValue: 1), machine: machine, queueBytesMax: queueBytesMax, owner: owner,
             handshakeTimeout: .seconds(5), counters: Counters())
         let channel = EmbeddedChannel(handler: connection)
+        attached.append((channel, owner))
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 7_400)).wait()
         return (channel, connection)
     }

@@ -110,7 +110,11 @@ actor Network {
     private func close() async {
         for raw in raws { raw.close() }
         for listener in listeners { listener.close(promise: nil) }
-        for node in nodes { try? await node.transport.close().get() }
+        for node in nodes {
+            try? await node.transport.close().get()
+            // It may refer to its node.
+            node.onFrame = nil
+        }
     }
 
     static let cluster = UniqueID(high: 0xC1, low: 0x01)
