@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastRaft
 import HoldfastShards
 import Testing
 
@@ -82,6 +83,25 @@ import Testing
         var outputs = EngineOutputs()
         owner.flush(into: &outputs)
         #expect(outputs.trials.count == trials)
+    }
+
+    @Test func `an owner that is elected before its predecessor counts as lost tries requests first`() throws {
+        var settings = EngineSettings()
+        (settings.raft.heartbeatInterval, settings.raft.electionTimeout) = (.milliseconds(50), .milliseconds(200))
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, settings: settings)
+        let isOwner = { (engine: Engine) in engine.replica(GroupID(1))?.servingTerm != nil }
+        let silent = try #require(cluster.engines.first(where: isOwner)).node
+        // An idle shard would wait for the owner to count as lost.
+        cluster.ask(command("wakes"), at: silent)
+        try cluster.deliver()
+        cluster.loses = { sender, _ in sender == silent }
+        try cluster.pass(.milliseconds(550))
+        let owner = try #require(cluster.engines.first { $0.node != silent && isOwner($0) })
+        try #require(owner.peers.isInReach(silent))
+        cluster.ask(command("k"), at: owner.node)
+        var outputs = EngineOutputs()
+        owner.flush(into: &outputs)
+        #expect(outputs.trials.count == 1)
     }
 
     private func query(

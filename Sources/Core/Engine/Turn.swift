@@ -291,7 +291,7 @@ extension Engine {
         }
         if let leader = replica.raft.leader, leader != node { replica.formerOwner.followed(leader, now: now) }
         if isServing, replica.servingTerm == nil, !replica.isShard || !needsMigration {
-            replica.formerOwner.replaced(now: now)
+            replaceOwner(of: replica)
             replica.servingTerm = replica.raft.term
             replica.isReportDue = true
             tally.leadershipsGained += 1

@@ -296,8 +296,18 @@ extension Engine {
     func doubtOwnership(afterPauseOf gap: Span) {
         guard gap >= settings.peerTimeout else { return }
         for replica in replicas where replica.servingTerm != nil && replica.raft.configuration.voters.count > 2 {
-            replica.formerOwner.mayBeThisNodeUntil = now + settings.peerTimeout
+            replica.formerOwner.doubtfulUntil = now + settings.peerTimeout
         }
+    }
+
+    /// This node has become the owner. An election can end before the silent former owner counts as lost, so all
+    /// requests are tried first until it would.
+    func replaceOwner(of replica: Replica) {
+        guard let former = replica.formerOwner.replaced(now: now), peers.isInReach(former),
+            let lastHeard = peers[former]?.lastHeard,
+            now - lastHeard > min(settings.peerTimeout, settings.raft.electionTimeout) / 2
+        else { return }
+        replica.formerOwner.doubtfulUntil = now + settings.peerTimeout
     }
 
     /// Whether a lost process or another owner may have been executing this, as far as this node knows.
@@ -305,7 +315,7 @@ extension Engine {
     private func mayHaveRun(_ execution: @autoclosure () -> Execution, in replica: Replica, isLocal: Bool) -> Bool {
         if isLocal { return crashGuard.mayHaveRun(execution(), at: nil) }
         let former = replica.formerOwner
-        if let end = former.mayBeThisNodeUntil, now < end { return true }
+        if let end = former.doubtfulUntil, now < end { return true }
         return former.lost.map { crashGuard.mayHaveRun(execution(), at: $0) } ?? false
     }
 
@@ -319,11 +329,16 @@ struct FormerOwner {
     private var last: (node: NodeID, until: Instant)?
     /// The last owner whose process was lost.
     private(set) var lost: NodeID?
-    /// After a pause, this node may itself have been replaced.
-    var mayBeThisNodeUntil: Instant?
+    /// Until then another process may be executing the same requests, although none counts as lost.
+    var doubtfulUntil: Instant?
 
     mutating func followed(_ leader: NodeID, now: Instant) { last = (leader, now) }
-    mutating func replaced(now: Instant) { last?.until = now }
+
+    /// - Returns: the node that this one has replaced, if it knows.
+    mutating func replaced(now: Instant) -> NodeID? {
+        last?.until = now
+        return last?.node
+    }
 
     /// A replaced leader counts for ten seconds more, as it may have gone on without knowing.
     mutating func noteLoss(of peer: NodeID, leader: NodeID?, now: Instant) {
