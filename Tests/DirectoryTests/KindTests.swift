@@ -213,6 +213,23 @@ struct MoveTests {
         #expect(state.placement(1)?.pinnedLeader == nil)
     }
 
+    @Test("A recovery ends only the pins on the nodes that it gives up")
+    func pinsAfterRecovery() throws {
+        var state = try DirectoryState.cluster(4)
+        try state.perform(.registerKind(name: "counter", shards: 3, replication: nil))
+        // Node 1 has a copy of each shard, node 2 of none yet, and node 3 is lost.
+        for number in UInt32(1)...3 { try state.perform(.move(group: GroupID(number), node: NodeID(number))) }
+        let takeovers = (0...3).map {
+            Takeover(
+                group: GroupID($0), node: NodeID(1), committed: .zero, kept: .zero, isComplete: false, voters: nodes(1),
+                learners: [])
+        }
+        let recovery = RecoveryRecord(lineage: nodes(3, 4), epoch: 1, takeovers: takeovers)
+        for event in try #require(state.events(of: recovery)) { state.apply(event) }
+        #expect(state.shards.map(\.pinnedLeader) == [NodeID(1), NodeID(2), nil])
+        #expect(state.shards.map(\.replicas) == [nodes(1), nodes(1, 2), nodes(1)])
+    }
+
     @Test("A placement names known members, each once, and a leader among them")
     func malformed() throws {
         var state = try DirectoryState.cluster(3)

@@ -63,7 +63,15 @@ extension DirectoryState {
                 .statusChanged(node: node, status: .removed),
             ]
         }
-        return events + [.recovered(recovery: recovery)]
+        events.append(.recovered(recovery: recovery))
+        // That event unpins every shard that is taken over, and must mean the same to the nodes of 0.3.
+        let pins = recovery.takeovers.compactMap { takeover -> ShardPlacement? in
+            guard let pinned = shard(takeover.group)?.pinnedLeader, remaining.contains(pinned) else { return nil }
+            return ShardPlacement(
+                group: takeover.group, replicas: Set(takeover.voters + takeover.learners + [pinned]).sorted(),
+                preferredLeader: takeover.node, pinnedLeader: pinned)
+        }
+        return pins.isEmpty ? events : events + [.shardsPlaced(placements: pins)]
     }
 
     /// The lost nodes leave like removed ones, so the planner replaces their replicas in all shards.
