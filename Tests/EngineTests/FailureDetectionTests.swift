@@ -36,7 +36,7 @@ struct FailureDetectionTests {
     func `the loss of a replaced owner matters for ten seconds`(time: Int64, matters: Bool) {
         var owner = FormerOwner()
         owner.followed(NodeID(2), now: at(0))
-        owner.replaced(now: at(1_000))
+        #expect(owner.replaced(now: at(1_000)) == NodeID(2))
         owner.noteLoss(of: NodeID(3), leader: NodeID(1), now: at(time))
         owner.noteLoss(of: NodeID(2), leader: NodeID(1), now: at(time))
         #expect(owner.lost == (matters ? NodeID(2) : nil))
