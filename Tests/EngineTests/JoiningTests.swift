@@ -1,5 +1,8 @@
 import HoldfastDirectory
+import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastRaft
+import HoldfastShards
 import Testing
 
 @testable import HoldfastEngine
@@ -38,6 +41,29 @@ import Testing
         // A repetition changes nothing.
         engine.followMembers(directory)
         #expect(engine.addressBook.addresses.map(\.node) == [founder, leader])
+    }
+
+    @Test func `a first voter that learns late of its shard takes part until the shard has replaced it`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: nil)
+        let (late, group) = (NodeID(3), GroupID(1))
+        cluster.deaf = [late]
+        // It will get the first entry that it lacks alone, and the others at once.
+        try cluster.order(.pauseEffects(handler: "mail"))
+        try cluster.order(.registerKind(name: Counter.kind, shards: 1, replication: nil))
+        try cluster.join()
+        // Its successor never catches up with the shard.
+        cluster.loses = { sender, message in
+            if case .raft(group, _) = message { sender == NodeID(4) } else { false }
+        }
+        try cluster.pass(.seconds(3))
+        try cluster.order(.remove(node: late))
+        try cluster.pass(.seconds(3))
+        let shard = try #require(cluster.engines[0].directory?.shard(group))
+        try #require(shard.reported.index > .zero && shard.reported.voters.contains(late))
+        try #require(!shard.replicas.contains(late))
+        cluster.deaf = []
+        try cluster.pass(.seconds(1))
+        #expect(cluster.engines[2].replica(group)?.raft.leader != nil)
     }
 
     /// The node was killed before a commit index for the directory's first entries was on its disk, so it knows no

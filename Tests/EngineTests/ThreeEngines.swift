@@ -27,9 +27,11 @@ final class ThreeEngines {
     private let version: UInt16
     private var settings: EngineSettings
 
-    /// - Parameter version: of the wire protocol.
+    /// - Parameters:
+    ///   - shards: nil leaves the kind unregistered.
+    ///   - version: of the wire protocol.
     init(
-        _ runtime: KindRuntime, shards: Int, version: UInt32 = FormatVersion.newest,
+        _ runtime: KindRuntime, shards: Int?, version: UInt32 = FormatVersion.newest,
         settings: EngineSettings = EngineSettings()
     ) throws {
         (self.runtime, self.version, self.settings) = (runtime, UInt16(version), settings)
@@ -38,6 +40,7 @@ final class ThreeEngines {
             try join()
             try pass(.seconds(3))
         }
+        guard let shards else { return }
         try order(.registerKind(name: runtime.name, shards: shards, replication: nil))
         try pass(.seconds(3))
     }
@@ -122,8 +125,9 @@ final class ThreeEngines {
         }
         for load in outputs.entryLoads {
             let log = logs[load.group]!
+            let entries = (load.from.rawValue...load.through.rawValue).map { log[LogIndex($0)]! }
             engine.entriesLoaded(
-                load.group, for: load.peer, [log[load.from]!], previousTerm: log[load.from.previous]?.term ?? .zero)
+                load.group, for: load.peer, entries, previousTerm: log[load.from.previous]?.term ?? .zero)
         }
         for frame in outputs.frames where !dead.contains(frame.to) && !deaf.contains(frame.to) {
             try deliver(frame, from: engine.node)

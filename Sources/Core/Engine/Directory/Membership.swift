@@ -177,7 +177,8 @@ extension Engine {
         let isBornHere =
             shard.initialVoters.contains(node)
             && (groups.tombstones[shard.group] == nil || settings.broken.contains(.bornAgain))
-        guard shard.replicas.contains(node) || (isBornHere && shard.reported.index == .zero) else { return }
+        // A first voter may learn of the shard only when it is about to be replaced. The group needs its vote until then.
+        guard shard.replicas.contains(node) || (isBornHere && shard.reported.voters.contains(node)) else { return }
         create(shard, isBornHere: isBornHere)
     }
 
