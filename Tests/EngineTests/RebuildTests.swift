@@ -44,6 +44,8 @@ import Testing
         var checkpoints: [NodeID: LogIndex] = [:]
         /// The events that each journal returns; nil if they are trimmed.
         var events: [NodeID: String] = [:]
+        /// While it is not nil, the journals collect their answers to loads here.
+        var lateAnswers: [() -> Void]?
         var owner: Engine { cluster.engines.first { $0.replica(group)?.servingTerm != nil }! }
         var isQuarantined: Bool { owner.replica(group)!.shard!.quarantines == [id] }
         /// Not node 1, which all requests go through.
@@ -74,7 +76,8 @@ import Testing
                     return LoadResult(
                         state: StoredState(events: [EventRun(Array(events.utf8), of: 1)], insteadOf: stored))
                 }
-                engine.loaded(load.group, load.requests, results, isCheckpoint: load.isCheckpoint)
+                let answer = { engine.loaded(load.group, load.requests, results, isCheckpoint: load.isCheckpoint) }
+                if lateAnswers == nil { answer() } else { lateAnswers?.append(answer) }
             }
             for read in outputs.reads {
                 var page = StateDigests(index: checkpoints[node] ?? .zero, isLast: true)
@@ -108,6 +111,20 @@ import Testing
         let nodes = try Nodes(KindRuntime(List.self))
         try nodes.reorder()
         #expect(nodes.states[nodes.follower]?.state == Array(#"{"items":[1,0]}"#.utf8))
+    }
+
+    @Test(arguments: [(1, true), (12, false)] as [(Int64, Bool)])
+    func `a caller that was told to ask again gets the result for a while`(seconds: Int64, isKept: Bool) throws {
+        let nodes = try Nodes(KindRuntime(List.self))
+        nodes.lateAnswers = []
+        #expect(throws: LoneNode.Unanswered.self) { try nodes.rebuild(on: NodeID(1)) }
+        for answer in exchange(&nodes.lateAnswers, with: nil) ?? [] { answer() }
+        try nodes.cluster.pass(.seconds(seconds))
+        // Only a new rebuild finds the events trimmed.
+        nodes.events[NodeID(1)] = nil
+        let (first, new) = (RebuildReport(remade: 1, kept: []), RebuildReport(remade: 0, kept: ["a"]))
+        #expect(try nodes.rebuild(on: NodeID(1)) == (isKept ? first : new))
+        #expect(try nodes.rebuild(on: NodeID(1)) == new)
     }
 
     @Test func `a quarantine outlasts rebuilds until all replicas are equal`() throws {

@@ -326,7 +326,7 @@ extension Engine {
 
     /// The replica is given up: answer everybody who still waits for it.
     func failCallers(of replica: Replica) {
-        for origin in replica.rebuilds.take(where: { _ in true }) { respond(to: origin, .failed(.moving)) }
+        for origin in replica.rebuilds.takeAll() { respond(to: origin, .failed(.moving)) }
         if replica.servingTerm != nil { dropLeadership(replica) } else { releaseCallers(of: replica) }
         for pending in replica.callers.takeQueue() { reject(pending, .moving) }
     }

@@ -18,7 +18,10 @@ struct Rebuilds {
     }
 
     struct Caller {
-        let pending: OpenRequest
+        /// Nil after it was told to ask again: its next request for these entities continues here.
+        fileprivate var origin: Origin?
+        /// When it asked, or was told to ask again.
+        fileprivate var since: Instant
         let entities: [[UInt8]]
         /// As `Checkpoints.replacements` at its beginning.
         let replacements: Int
@@ -33,13 +36,41 @@ struct Rebuilds {
     private(set) var callers: [Caller] = []
 
     var isEmpty: Bool { callers.isEmpty }
-    var origins: [Origin] { callers.map(\.pending.origin) }
+    var origins: [Origin] { callers.compactMap(\.origin) }
     var awaitsCheckpoint: Bool { callers.contains { $0.stage == .unwritten } }
 
     func isAwaited(_ entity: [UInt8]) -> Bool { callers.contains { $0.waiting.contains(entity) } }
 
     mutating func add(_ pending: OpenRequest, _ entities: [[UInt8]], replacements: Int) {
-        callers.append(Caller(pending: pending, entities: entities, replacements: replacements, waiting: Set(entities)))
+        callers.append(
+            Caller(
+                origin: pending.origin, since: pending.arrived, entities: entities, replacements: replacements,
+                waiting: Set(entities)))
+    }
+
+    /// Continues the rebuild of a caller that asks again. A new one might take longer than a request each time.
+    ///
+    /// - Returns: whether there is one.
+    mutating func resume(_ pending: OpenRequest, _ entities: [[UInt8]]) -> Bool {
+        guard let position = callers.firstIndex(where: { $0.origin == nil && $0.entities == entities }) else {
+            return false
+        }
+        (callers[position].origin, callers[position].since) = (pending.origin, pending.arrived)
+        return true
+    }
+
+    /// Forgets the callers that have not asked again.
+    ///
+    /// - Returns: those whose request has expired, with the report if their states are on disk.
+    mutating func expire(before oldest: Instant, now: Instant) -> [(origin: Origin, report: RebuildReport?)] {
+        takeCallers { $0.since < oldest }.compactMap { expired in
+            guard let origin = expired.origin else { return nil }
+            if expired.stage == .durable { return (origin, expired.report) }
+            var caller = expired
+            (caller.origin, caller.since) = (nil, now)
+            callers.append(caller)
+            return (origin, nil)
+        }
     }
 
     /// - Parameter stored: what the journal returned: nil if the entity does not exist, with a state if events are missing.
@@ -71,9 +102,7 @@ struct Rebuilds {
         return callers.filter(isOver)
     }
 
-    mutating func take(where isOver: (_ arrived: Instant) -> Bool) -> [Origin] {
-        takeCallers { isOver($0.pending.arrived) }.map(\.pending.origin)
-    }
+    mutating func takeAll() -> [Origin] { exchange(&callers, with: []).compactMap(\.origin) }
 }
 
 /// Rebuilds states from their events, on this replica alone.
@@ -84,10 +113,12 @@ extension Engine {
         }
         // States made by other code would be wrong.
         guard mayServe(replica) else { return reject(pending, unserved(replica)) }
-        for entity in entities { replica.shard!.rebuild(entity) }
-        // It would judge the states before this rebuild.
-        if replica.comparison.target != nil { replica.comparison.end(now: now) }
-        replica.rebuilds.add(pending, entities, replacements: replica.checkpoints.replacements)
+        if !replica.rebuilds.resume(pending, entities) {
+            for entity in entities { replica.shard!.rebuild(entity) }
+            // It would judge the states before this rebuild.
+            if replica.comparison.target != nil { replica.comparison.end(now: now) }
+            replica.rebuilds.add(pending, entities, replacements: replica.checkpoints.replacements)
+        }
         keepActive(replica)
         advanceRebuilds(of: replica)
     }
@@ -105,7 +136,7 @@ extension Engine {
     private func answerRebuilds(of replica: Replica) {
         let replacements = replica.checkpoints.replacements
         for caller in replica.rebuilds.takeCallers(where: { $0.replacements != replacements }) {
-            reject(caller.pending, .rebuildReplaced)
+            if let origin = caller.origin { respond(to: origin, .failed(.rebuildReplaced)) }
         }
         // An erasure ends the rebuild of its entity.
         for entity in replica.rebuilds.callers.flatMap(\.waiting) where !replica.shard!.isRebuilding(entity) {
@@ -118,8 +149,9 @@ extension Engine {
         func inDoubt(_ caller: Rebuilds.Caller) -> [UInt8]? {
             caller.entities.first { quarantined.contains($0) && !caller.unequal.contains($0) }
         }
-        for caller in replica.rebuilds.takeCallers(where: { $0.stage == .durable && inDoubt($0) == nil }) {
-            respond(to: caller.pending.origin, .json(caller.report))
+        let done = replica.rebuilds.takeCallers { $0.origin != nil && $0.stage == .durable && inDoubt($0) == nil }
+        for caller in done {
+            if let origin = caller.origin { respond(to: origin, .json(caller.report)) }
         }
         if let entity = replica.rebuilds.callers.filter({ $0.stage == .durable }).compactMap(inDoubt).first {
             compare(entity, in: replica)
@@ -127,9 +159,8 @@ extension Engine {
     }
 
     func expireRebuilds(of replica: Replica, arrivedBefore oldest: Instant) {
-        for caller in replica.rebuilds.takeCallers(where: { $0.pending.arrived < oldest }) {
-            let isDone = caller.stage == .durable
-            respond(to: caller.pending.origin, isDone ? .json(caller.report) : .failed(.rebuildUnfinished))
+        for (origin, report) in replica.rebuilds.expire(before: oldest, now: now) {
+            respond(to: origin, report.map { .json($0) } ?? .failed(.rebuildUnfinished))
         }
     }
 
