@@ -100,8 +100,19 @@ extension Simulation {
         if unregisteredKind != nil, watch.directory.membersUp.count >= min(3, scenario.nodes) {
             operatorTasks.ask(.register(shards: scenario.shards))
         }
+        if !isChaos, recovery.named == nil { removeLostJoiners() }
         for position in operatorTasks.open.indices { sendTask(position) }
         after(.milliseconds(120)) { $0.operate() }
+    }
+
+    /// A request to join may be accepted after its machine is lost.
+    private func removeLostJoiners() {
+        for member in watch.directory.members where member.status != .removed && member.status != .leaving {
+            guard hosts.contains(where: { $0.isLost && $0.node == nil && $0.disk.identity.file == member.file }) else {
+                continue
+            }
+            operatorTasks.ask(.remove(member.id))
+        }
     }
 
     func activateEarly() {
