@@ -1,5 +1,6 @@
 """Checks what the cluster says about itself: settled, nothing is left, and what an operator has set."""
 
+import contextlib
 import functools
 import os
 import subprocess
@@ -150,14 +151,27 @@ def watch_processes(life: Life) -> None:
                     reader.lock.release()
 
 
+def _archiver_bytes(life: Life, node: Node) -> int:
+    """Seven times the largest piece, if the node has archived."""
+    archive = life.cluster.archive
+    if not archive or " archiving archive=" not in Path(f"{node.name}.log").read_text(errors="replace"):
+        return 0
+    largest = 0
+    for piece in Path(archive.folder).glob("*/*"):
+        # The archiver replaces pieces meanwhile.
+        with contextlib.suppress(FileNotFoundError):
+            largest = max(largest, piece.stat().st_size)
+    return 7 * largest
+
+
 def memory_is_bounded(life: Life) -> None:
-    """By the sizing page: an empty node, the budget for entities, and SQLite's caches."""
+    """By the sizing page: an empty node, the budget for entities, SQLite's caches, and the archiver."""
     budget = life.settings.entity_memory_bytes
     for node in life.cluster.nodes:
         status = Path(f"/proc/{node.process and node.process.pid}/status")
         if budget and status.exists():
             used = int(status.read_text().split("RssAnon:")[1].split()[0]) << 10
-            predicted = (5 << 20) + budget + (80 << 20)
+            predicted = (5 << 20) + budget + (80 << 20) + _archiver_bytes(life, node)
             life.judge.expect(
                 "sizes", used <= predicted, f"{node.name} uses {used:,} bytes, of {predicted:,} predicted"
             )
