@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastClient
 import HoldfastEntities
 import HoldfastNode
 import HoldfastOperations
@@ -57,6 +58,44 @@ import Testing
             try await archiver.round()
             #expect(await archiver.keepUp())
             #expect(try await test.restored(["alice"]) == [2])
+        }
+    }
+
+    /// More keys than an erasure's own entry lists are in entries before it.
+    @Test(arguments: [2, 8_200])
+    func `retries stay retries after a restore to a moment before two erasures`(count: Int) async throws {
+        func countErased(in wallets: EntityCollection<Wallet>) async -> Int {
+            await withTaskGroup { group in
+                for caller in 0..<100 {
+                    group.addTask {
+                        var erased = 0
+                        for key in stride(from: caller, to: count, by: 100) {
+                            do throws(CommandError<Wallet.Add.Refusal>) {
+                                try await wallets["alice"].send(Wallet.Add(amount: 1), requestID: "\(key)")
+                            } catch { if (error.notCommitted ?? error.unknownOutcome)?.code == .erased { erased += 1 } }
+                        }
+                        return erased
+                    }
+                }
+                return await group.reduce(0, +)
+            }
+        }
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver()
+            try await archiver.round()
+            #expect(await countErased(in: test.wallets) == 0)
+            let before = try await test.moment()
+            _ = try await test.node.questions(about: "wallet").erase("alice", key: "first")
+            try await test.add(to: "alice")
+            _ = try await test.wallets["alice"].erase()
+            try await archiver.round()
+
+            let (node, wallets) = try await ArchivedNode.start(try await test.restore(until: before))
+            #expect(await countErased(in: wallets) == count)
+            try await wallets["alice"].send(Wallet.Add(amount: 5))
+            _ = try await node.questions(about: "wallet").erase("alice", key: "first")
+            #expect(try await wallets["alice"].state().state.balance == 5)
+            await node.stop()
         }
     }
 

@@ -4,8 +4,10 @@ package import HoldfastPrimitives
 
 /// Removes entities from any part of a shard's log, given their erasures. Unlike `LogEraser` it needs no other part.
 package struct ErasureFilter: Sendable {
-    /// The newest erasure of each entity, by its hash, and the entry before which it applies.
-    private var erasures: [UInt64: (erasure: Erasure, before: LogIndex)] = [:]
+    /// Each with the entry before which it applies. An entity's erasures list different entries and request ids.
+    private var erasures: [(erasure: Erasure, before: LogIndex)] = []
+    /// The latest such entry of each entity, by its hash.
+    private var ends: [UInt64: LogIndex] = [:]
     /// More than one only if a recovery has lost the shard's first erasure. The log's own comes first.
     private var peppers: [UniqueID] = []
     /// The entries that the erasures list.
@@ -16,12 +18,13 @@ package struct ErasureFilter: Sendable {
     /// - Parameter index: the erasure's entry. Later entries belong to a new entity of that id.
     package mutating func add(_ erasure: Erasure, before index: LogIndex) {
         if !peppers.contains(erasure.pepper) { peppers.append(erasure.pepper) }
-        if index >= erasures[erasure.entity]?.before ?? .zero { erasures[erasure.entity] = (erasure, index) }
+        erasures.append((erasure, index))
+        ends[erasure.entity] = max(index, ends[erasure.entity] ?? .zero)
         listed.formUnion(erasure.indexes)
     }
 
     private func isErased(_ entity: UnsafeRawBufferPointer, at index: LogIndex) -> Bool {
-        !entity.isEmpty && peppers.contains { index < erasures[Erasure.hash(entity, $0)]?.before ?? .zero }
+        !entity.isEmpty && peppers.contains { index < ends[Erasure.hash(entity, $0)] ?? .zero }
     }
 
     /// Overwrites the entry if its entity is erased. Its checksum stays valid.
@@ -44,7 +47,7 @@ package struct ErasureFilter: Sendable {
         // An answer does not name its entity, so all go that a later erasure may not have listed. Their requests stay
         // executed. Only the refusals of messages are still needed, as their senders park them.
         let unlisted = LogIndex(
-            erasures.values.lazy.filter { $0.before > index }.compactMap(\.erasure.first).max() ?? 0)
+            erasures.lazy.filter { $0.before > index }.compactMap(\.erasure.first).max() ?? 0)
         for (session, row) in state.sessions.enumerated() {
             for (offset, old) in row.replies.enumerated() {
                 let isNeeded = row.opened == SessionRequest.channelEpoch && old.reply.outcome.isRefusal
@@ -60,9 +63,9 @@ package struct ErasureFilter: Sendable {
     /// erased entries a gap.
     /// - Parameter last: the payload of the log's last record, whose time they get.
     package func records(after end: LogIndex, following last: [UInt8]?) -> [[UInt8]] {
-        let later = erasures.values.filter { $0.before > end && $0.erasure.pepper == peppers.first }
-        let actions = later.sorted { ($0.before, $0.erasure.entity) < ($1.before, $1.erasure.entity) }.flatMap {
-            var erasure = $0.erasure
+        let later = erasures.filter { $0.before > end && $0.erasure.pepper == peppers.first }.enumerated()
+        let actions = later.sorted { ($0.element.before, $0.offset) < ($1.element.before, $1.offset) }.flatMap {
+            var erasure = $0.element.erasure
             erasure.entries = Erasure.differences(erasure.indexes.filter { $0 <= end })
             erasure.first = erasure.first.map { min($0, end.next.rawValue) }
             return erasure.takeExcessKeys() + [Action.erase(erasure)]

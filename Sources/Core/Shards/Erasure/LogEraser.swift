@@ -269,9 +269,21 @@ extension ErasedEntity {
 extension Erasure {
     /// The erasures in an entry. Their records have no entity, so most entries are not decoded.
     package static func all(in entry: Entry) -> [Erasure] {
+        var keys: [UInt64] = []
+        return all(in: entry, earlierKeys: &keys)
+    }
+
+    /// The same, with all their keys.
+    /// - Parameter earlierKeys: collects those that entries list for the next erasure; see `Action.erasedKeys`.
+    package static func all(in entry: Entry, earlierKeys: inout [UInt64]) -> [Erasure] {
         guard entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.entity.isEmpty }) == true,
             let record = try? EntryRecord(encoded: entry.payload)
         else { return [] }
-        return record.actions.compactMap { if case .erase(let erasure) = $0 { erasure } else { nil } }
+        return record.actions.compactMap { action in
+            if case .erasedKeys(let keys) = action { earlierKeys += keys.hashes }
+            guard case .erase(var erasure) = action else { return nil }
+            erasure.keys += exchange(&earlierKeys, with: [])
+            return erasure
+        }
     }
 }

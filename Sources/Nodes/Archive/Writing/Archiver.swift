@@ -20,6 +20,8 @@ package actor Archiver {
         var through = WallTime.zero
         /// Nil before the first piece. If the store has a newer one, another archiver has written.
         var marker: EndName?
+        /// The keys of erasures whose last entry is not archived yet. An archiver that takes over just then lacks them.
+        var erasedKeys: [GroupID: [UInt64]] = [:]
     }
 
     let cluster: any ClusterAccess
@@ -259,10 +261,11 @@ package actor Archiver {
         guard markers.filter({ $0.history >= head.history }).max() == head.marker else { throw Overtaken() }
         let piece = batch.take()
         let history = head.history
+        var keys = head.erasedKeys
         try await add(
             piece.runs.filter { $0.group != .directory }.flatMap { run in
                 run.entries.flatMap { entry in
-                    Erasure.all(in: entry).map {
+                    Erasure.all(in: entry, earlierKeys: &keys[run.group, default: []]).map {
                         ArchivedErasure(history: history, group: run.group, index: entry.index, erasure: $0)
                     }
                 }
@@ -273,7 +276,7 @@ package actor Archiver {
             history: history, firstRound: head.round, lastRound: head.round, time: time, through: head.through)
         try await archive.put(piece, as: name, without: erasures)
         for run in piece.runs { head.ends[run.group] = run.end }
-        head.moment = piece.moment
+        (head.moment, head.erasedKeys) = (piece.moment, keys)
         try await markEnd(of: &head, in: archive, replacing: Array(markers))
         self.head = head
     }
