@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastEngine
+import Synchronization
 import Testing
 
 @testable import HoldfastNode
@@ -27,9 +28,10 @@ import Testing
     @Test func `work that exhausts its processor time is proven to loop`() async {
         var limits = ForkedTrial.Limits()
         limits.cpuSeconds = 1
-        // The thread sanitizer delivers a signal only within certain calls, such as this one.
-        #expect(
-            await dryRun(3, limits) { number in while number == 1 { time(nil) } } == .ended(after: 1, isProof: true))
+        // In a fork, the thread sanitizer delivers a signal only at an atomic operation.
+        let looping = Atomic(1)
+        let end = await dryRun(3, limits) { number in while number == looping.load(ordering: .relaxed) {} }
+        #expect(end == .ended(after: 1, isProof: true))
     }
 
     @Test func `slow work in a batch ends the fork early, and proves nothing`() async {
