@@ -96,7 +96,7 @@ package struct Program: Sendable {
             version: Self.version, subcommands: subcommands)
     }
 
-    private static let version = "0.4.0-dev"
+    private static let version = "0.4.0"
 
     private static let firstSteps = """
         Start a cluster, and talk to it:
