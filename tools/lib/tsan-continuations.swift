@@ -1,5 +1,5 @@
-// Linked into the tests for the thread sanitizer. Unoptimized code calls these functions in Swift's library, whose calls of the
-// runtime tsan-runtime.c cannot intercept.
+// Linked into the tests for the thread sanitizer, in place of two functions of Swift's library. The originals call
+// `swift_continuation_await` directly, so tsan-runtime.c cannot intercept that call.
 
 @_silgen_name("$ss23withCheckedContinuation9isolation8function_xScA_pSgYi_SSyScCyxs5NeverOGXEtYalF")
 public func checked<Value>(
