@@ -284,7 +284,7 @@ let package = Package(
             sources: ["Stock.swift", "StockTests.swift"]),
         .testTarget(name: "ReadModelsTests", dependencies: ["HoldfastReadModels", "HoldfastPostgreSQL"]),
         .testTarget(name: "ExamplesTests", dependencies: ["HoldfastExamples"]),
-        .testTarget(name: "CLITests", dependencies: ["HoldfastBinary", "Transcripts"]),
+        .testTarget(name: "CLITests", dependencies: ["HoldfastBinary", "HoldfastExamples", "Transcripts"]),
         .testTarget(
             name: "EndToEndTests",
             dependencies: [
