@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastPrimitives
+import HoldfastShards
 import Testing
 
 /// Gives every decoder of external bytes valid messages that are cut off at every byte, or have one bit flipped.
@@ -17,6 +18,14 @@ import Testing
     @Test(arguments: FuzzTarget.allCases)
     func `valid input survives a round trip`(target: FuzzTarget) throws {
         for seed in target.seeds { #expect(throws: Never.self) { try target.run(seed) } }
+    }
+
+    @Test func `a checkpoint of each format is encoded again as the same bytes`() throws {
+        let seeds = FuzzTarget.checkpoint.seeds
+        #expect(seeds.map(\.first) == [1, 2, 3, 4])
+        let read = try seeds.map { try ShardCheckpoint(encoded: $0) }
+        #expect(read.map { $0.encoded() } == seeds)
+        #expect(read.last?.work.count == 3 && read.last?.tombstones.count == 2)
     }
 
     @Test(arguments: FuzzTarget.allCases)

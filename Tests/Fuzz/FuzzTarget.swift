@@ -12,8 +12,8 @@ import NIOCore
 
 /// A decoder of external bytes: from the network, or from a file that may be damaged.
 ///
-/// `run` must return or throw for any bytes. Accepted bytes are encoded again. Entries and checkpoints, which are
-/// stored with checksums, must give the same bytes; other messages must give bytes with the same meaning.
+/// `run` must return or throw for any bytes. Accepted bytes are encoded again. Entries, which are stored with
+/// checksums, must give the same bytes; other messages must give bytes with the same meaning.
 enum FuzzTarget: String, CaseIterable, Sendable {
     case frames, handshake, peer, request, response, entry, configuration, checkpoint, json, directory, positions, note,
         connection, http, batch, load, piece, erasures, listing
@@ -43,7 +43,7 @@ enum FuzzTarget: String, CaseIterable, Sendable {
             }
         case .entry: try entry(bytes)
         case .configuration: try decodeConfiguration(bytes)
-        case .checkpoint: try same(ShardCheckpoint(encoded: bytes).encoded(), as: bytes)
+        case .checkpoint: try checkpoint(bytes)
         case .json: try json(bytes)
         case .directory: try directory(bytes)
         case .positions: try positions(bytes)
@@ -69,6 +69,18 @@ enum FuzzTarget: String, CaseIterable, Sendable {
         var sealed = bytes
         sealed[digest] = encoded[digest]
         try same(encoded, as: sealed)
+    }
+
+    /// Format 1 has one encoding for each checkpoint. Later formats have several: they contain JSON and sets, and the
+    /// writer chooses the oldest format that fits. A digest is taken of the bytes that were sent, so that does no harm.
+    private func checkpoint(_ bytes: [UInt8]) throws {
+        let read = try ShardCheckpoint(encoded: bytes)
+        let once = read.encoded()
+        guard bytes[0] > 1 else { return try same(once, as: bytes) }
+        guard let again = try? ShardCheckpoint(encoded: once), again.encoded() == once,
+            again.entities.map({ $0.stored() }) == read.entities.map({ $0.stored() }),
+            (again.work, again.tombstones, again.ordersKeys) == (read.work, read.tombstones, read.ordersKeys)
+        else { throw Ambiguous(description: "\(bytes) is read as \(once)") }
     }
 
     /// Splits the bytes as the first byte says, as a network may do.

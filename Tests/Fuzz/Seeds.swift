@@ -26,7 +26,7 @@ extension FuzzTarget {
                 Configuration(voters: [NodeID(1), NodeID(2)], learners: [NodeID(9)]).encoded(),
                 Configuration.none.encoded(),
             ]
-        case .checkpoint: [wholeCheckpoint.encoded()]
+        case .checkpoint: checkpoints.map { $0.encoded() }
         case .json:
             [
                 #"{"a":[1,-2.5e3,true,null,"ü\n\u00e9\ud83d\ude00"],"b":{}}"#, "[]", "\"\"", "-0.0",
@@ -188,6 +188,28 @@ extension FuzzTarget {
         .failed(RequestFailure(.notCommitted, .malformed, "later", retryAfterMilliseconds: 50)),
         .failed(RequestFailure(.unknown, .malformed, "unknown")), .document(Array("{}".utf8)),
     ]
+
+    /// One of each format.
+    private var checkpoints: [ShardCheckpoint] {
+        var versioned = wholeCheckpoint
+        versioned.entities.append(EntityRow(entity: [67], stored: StoredState(revision: 1, state: [49], version: 2)))
+        var working = versioned
+        working.work = [
+            #"{"tell":{"kind":"k","id":"b","command":"c","payload":{},"replied":{"command":"r","payload":1}}}"#,
+            #"{"timer":{"name":"n","after":9,"every":9,"command":"c","payload":{}}}"#,
+            #"{"perform":{"effect":"e","payload":[],"nonce":1,"shard":2}}"#,
+        ].compactMap { try? WorkItem(json: Array(#"{"id":1,"entity":"A","order":\#($0),"since":0,"due":9}"#.utf8)) }
+        var erased = working
+        // One erasure's key, index, term and revision, and then two keys of commands.
+        let requestIDs = Self.bytes { writer in
+            writer.write(UInt32(1))
+            for number: UInt64 in [5, 8, 2, 3, 6, 7] { writer.write(number) }
+        }
+        erased.tombstones = [[], requestIDs].compactMap {
+            try? TombstoneRow(entity: 4, revision: 3, index: LogIndex(8), requestIDs: $0)
+        }
+        return [wholeCheckpoint, versioned, working, erased]
+    }
 
     private var wholeCheckpoint: ShardCheckpoint {
         var state = ShardCheckpoint(
