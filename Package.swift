@@ -2,14 +2,15 @@
 //
 // The scripts in tools set these environment variables. Applications need none of them.
 //
-//   HOLDFAST_TESTS=A,B        keeps only these test suites, which shortens their build
+//   HOLDFAST_TESTS=A,B        keeps only these test suites, which shortens their build (tools/test)
 //   HOLDFAST_OPTIMIZE         optimizes the core, the journal and the simulator in a debug build (tools/lib/build-tests)
 //   HOLDFAST_CHECKED_ACCESS   checks exclusive access where release programs skip that (tools/simulate)
 //   HOLDFAST_FUZZ             builds Tests/Fuzz as a program instead of a test suite (tools/fuzz)
 //   HOLDFAST_MACROS           adds entities with macros to FixedWork (tools/benchmarks/guard --macros)
-//   HOLDFAST_RELEASES         adds the programs of earlier releases (tools/system/releases)
+//   HOLDFAST_RELEASES         adds the programs of earlier releases (tools/lib/build-tests)
 
 import CompilerPluginSupport
+import Foundation
 import PackageDescription
 
 let package = Package(
@@ -85,6 +86,7 @@ let package = Package(
         .module("Testing/Simulator", core("HoldfastLinearizability")),
 
         // The shells: disk and network. They do not import each other.
+        .module("Shells/TestSwitches"),
         .systemLibrary(
             name: "CHoldfastSQLite", path: "Sources/Shells/SQLite",
             providers: [.apt(["libsqlite3-dev"]), .brew(["sqlite"])]),
@@ -96,7 +98,7 @@ let package = Package(
                 .embedInCode("V0006_schedules.sql"), .embedInCode("V0007_work.sql"),
                 .embedInCode("V0008_erasures.sql"), .embedInCode("views.sql"),
             ]),
-        .module("Shells/Journal", core("CHoldfastSQLite", "HoldfastMigrations", .logging)),
+        .module("Shells/Journal", core("CHoldfastSQLite", "HoldfastMigrations", "HoldfastTestSwitches", .logging)),
         .module("Shells/Transport", ["HoldfastPrimitives", .nioCore, .nioPosix, .nioSSL, .logging]),
 
         // Composition. The client needs neither disk nor Raft.
@@ -104,7 +106,7 @@ let package = Package(
             "Nodes/Client",
             [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", "HoldfastProtocol",
-                "HoldfastTransport", .nioCore, .nioPosix, .logging, .tracing,
+                "HoldfastTransport", "HoldfastTestSwitches", .nioCore, .nioPosix, .logging, .tracing,
             ]),
         .target(name: "CHoldfastFork", path: "Sources/Nodes/Fork"),
         .module(
@@ -229,34 +231,31 @@ let package = Package(
             dependencies: ["Holdfast", "HoldfastPostgreSQL", "HoldfastReadModels", "CHoldfastSQLite"],
             path: "tools/benchmarks/ReadModels"),
 
-        // Expected texts in files, which an environment variable rewrites.
-        .target(name: "Transcripts", path: "Tests/Support/Transcripts"),
-        .testTarget(name: "PrimitivesTests", dependencies: ["HoldfastPrimitives"]),
-        .testTarget(name: "JSONTests", dependencies: ["HoldfastJSON"]),
-        .testTarget(name: "EntitiesTests", dependencies: ["HoldfastEntities"]),
-        .testTarget(name: "RaftTests", dependencies: ["HoldfastRaft", "Transcripts"], exclude: ["Transcripts"]),
-        .testTarget(
-            name: "DirectoryTests", dependencies: ["HoldfastDirectory", "Transcripts"], exclude: ["Transcripts"]),
-        .testTarget(name: "ShardsTests", dependencies: ["HoldfastShards", "Transcripts"], exclude: ["Transcripts"]),
-        .testTarget(name: "EngineTests", dependencies: ["HoldfastEngine", "Transcripts"], exclude: ["Transcripts"]),
-        .testTarget(name: "ProtocolTests", dependencies: ["HoldfastEngine"]),
+        // What all suites share. `tools/test` names those that it leaves to `--all`; the others need no heavy package.
+        .target(name: "TestSupport", path: "Tests/Support/TestSupport"),
+        .suite("PrimitivesTests", ["HoldfastPrimitives"]),
+        .suite("JSONTests", ["HoldfastJSON"]),
+        .suite("EntitiesTests", ["HoldfastEntities"]),
+        .suite("RaftTests", ["HoldfastRaft"], exclude: ["Transcripts"]),
+        .suite("DirectoryTests", ["HoldfastDirectory"], exclude: ["Transcripts"]),
+        .suite("ShardsTests", ["HoldfastShards"], exclude: ["Transcripts"]),
+        .suite("EngineTests", ["HoldfastEngine"], exclude: ["Transcripts"]),
+        .suite("ProtocolTests", ["HoldfastEngine"]),
         // A simulated disk for the journal's tests, with errors and power cuts.
         .target(name: "CFaultyDisk", path: "Tests/Support/CFaultyDisk", linkerSettings: [.linkedLibrary("sqlite3")]),
-        .testTarget(name: "JournalTests", dependencies: ["HoldfastJournal", "CFaultyDisk"], exclude: ["Golden"]),
-        .testTarget(name: "TransportTests", dependencies: ["HoldfastTransport", "HoldfastCertificates", .nioEmbedded]),
-        .testTarget(
-            name: "NodeTests",
-            dependencies: ["Holdfast", "HoldfastSchemas", "HoldfastWebhooks", .inMemoryLogging, .nioEmbedded]),
-        .testTarget(name: "LinearizabilityTests", dependencies: ["HoldfastLinearizability"]),
-        .testTarget(name: "OperationsTests", dependencies: ["HoldfastOperations"]),
-        .testTarget(
-            name: "ArchiveTests", dependencies: ["HoldfastArchive", "HoldfastS3", .nioCore, .nioHTTP1, .nioPosix],
+        .suite("JournalTests", ["HoldfastJournal", "CFaultyDisk"], exclude: ["Golden"]),
+        .suite("TransportTests", ["HoldfastTransport", .nioEmbedded]),
+        .suite("NodeTests", ["Holdfast", "HoldfastSchemas", .inMemoryLogging, .nioEmbedded]),
+        .suite("LinearizabilityTests", ["HoldfastLinearizability"]),
+        .suite("OperationsTests", ["HoldfastOperations"]),
+        .suite(
+            "ArchiveTests", ["HoldfastArchive"],
             exclude: ["Golden"]),
-        .testTarget(name: "ProcessesTests", dependencies: ["HoldfastProcesses"]),
-        .testTarget(
-            name: "GatewayTests",
-            dependencies: [
-                "HoldfastGateway", .crypto, .inMemoryLogging,
+        .suite("ProcessesTests", ["HoldfastProcesses"]),
+        .suite(
+            "GatewayTests",
+            [
+                "HoldfastGateway", .inMemoryLogging,
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
             ]),
         // An application with a bug, run in its own processes.
@@ -269,11 +268,11 @@ let package = Package(
         // The two versions of the tutorial's ticket shop.
         .application("ShopBefore", in: "Shop/Before", ["HoldfastMacros", "HoldfastReadModels"]),
         .application("Shop", in: "Shop/After", ["HoldfastMacros", "HoldfastReadModels"]),
-        .testTarget(name: "SimulatorTests", dependencies: ["HoldfastSimulator"]),
-        .testTarget(name: "CrashTestingTests", dependencies: ["HoldfastCrashTesting"]),
-        .testTarget(name: "HoldfastTestingTests", dependencies: ["HoldfastTesting", "Holdfast"]),
+        .suite("SimulatorTests", ["HoldfastSimulator"]),
+        .suite("CrashTestingTests", ["HoldfastCrashTesting"]),
+        .suite("HoldfastTestingTests", ["HoldfastTesting", "Holdfast"]),
         .target(name: "Venue", dependencies: ["HoldfastMacros"], path: "Tests/Support/Venue"),
-        .testTarget(name: "MacrosTests", dependencies: ["HoldfastMacros", "HoldfastTesting", "Shop", "Venue"]),
+        .suite("MacrosTests", ["HoldfastMacros", "HoldfastTesting", "Shop", "Venue"]),
         .testTarget(
             name: "StarterTests", dependencies: ["Holdfast", "HoldfastTesting"],
             path: "Sources/Programs/Starter/Package",
@@ -282,16 +281,23 @@ let package = Package(
                 "try.sh",
             ],
             sources: ["Stock.swift", "StockTests.swift"]),
-        .testTarget(name: "ReadModelsTests", dependencies: ["HoldfastReadModels", "HoldfastPostgreSQL"]),
-        .testTarget(name: "ExamplesTests", dependencies: ["HoldfastExamples"]),
-        .testTarget(name: "CLITests", dependencies: ["HoldfastBinary", "HoldfastExamples", "Transcripts"]),
-        .testTarget(
-            name: "EndToEndTests",
-            dependencies: [
+        .suite("ReadModelsTests", ["HoldfastReadModels", "HoldfastPostgreSQL"]),
+        .suite("ExamplesTests", ["HoldfastExamples"]),
+        .suite("CLITests", ["HoldfastCLI", "HoldfastCommands"]),
+        // The few tests of the modules above that need a second BoringSSL or an HTTP client.
+        .suite(
+            "HeavyTests",
+            [
+                "HoldfastBinary", "HoldfastCertificates", "HoldfastExamples", "HoldfastS3", "HoldfastWebhooks", .crypto,
+                .nioCore, .nioHTTP1, .nioPosix,
+            ]),
+        .suite(
+            "EndToEndTests",
+            [
                 "HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "Baskets", "FragileNode", "Shop",
-                "ShopBefore", "Transcripts",
+                "ShopBefore",
             ],
-            path: "Tests/EndToEnd", exclude: ["Golden", "Transcripts"]),
+            path: "Tests/EndToEnd", exclude: ["Scripts", "Transcripts"]),
     ]
 )
 
@@ -301,7 +307,7 @@ let decoders: [Target.Dependency] = core(
 // The same folder is a test suite and, for tools/fuzz, a program with libFuzzer.
 if Context.environment["HOLDFAST_FUZZ"] == nil {
     package.targets.append(
-        .testTarget(name: "FuzzTests", dependencies: decoders, path: "Tests/Fuzz", exclude: ["Main.swift", "Corpus"]))
+        .suite("FuzzTests", decoders, path: "Tests/Fuzz", exclude: ["Main.swift", "Corpus"]))
 } else {
     package.targets.append(
         .executableTarget(
@@ -313,7 +319,7 @@ if Context.environment["HOLDFAST_MACROS"] != nil, let work = package.targets.fir
     work.swiftSettings = [.define("MACROS")]
 }
 
-// `HOLDFAST_TESTS=JournalTests,NodeTests swift build --product holdfastPackageTests` only builds these suites, in a third of the time.
+// `swift build --product holdfastPackageTests` then builds only what these suites need.
 if let suites = Context.environment["HOLDFAST_TESTS"]?.split(separator: ",").map(String.init) {
     package.targets.removeAll { $0.type == .test && !suites.contains($0.name) }
 }
@@ -336,17 +342,21 @@ for target in package.targets where target.type != .system {
 }
 
 // For tools/system/releases. Compiled as applications are: without package access or the features above.
-for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "020", "030"] {
-    let products = ["Commands", "HTTP", "Macros", "Operations", "PostgreSQL", "ReadModels", "Testing", "Webhooks"]
-        .map { Target.Dependency.target(name: "Holdfast" + $0) }
-    let (api, examples, tests) = ("API\(release)", "Examples\(release)", "Examples\(release)Tests")
+for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "020", "030", "040"] {
+    let products = [
+        "Archive", "Commands", "HTTP", "Macros", "Operations", "PostgreSQL", "ReadModels", "S3", "Testing", "Webhooks",
+    ].map { Target.Dependency.target(name: "Holdfast" + $0) }
+    let api = "API\(release)"
+    package.targets.append(
+        .executableTarget(name: api, dependencies: products, path: "Tests/Releases/\(api)", packageAccess: false))
+    let examples = "Examples\(release)"
+    let folder = ".build/releases/\(examples)"
+    guard FileManager.default.fileExists(atPath: "\(Context.packageDirectory)/\(folder)") else { continue }
     package.targets += [
-        .executableTarget(name: api, dependencies: products, path: "Tests/Releases/\(api)", packageAccess: false),
-        .executableTarget(
-            name: examples, dependencies: products, path: ".build/releases/\(examples)", packageAccess: false),
+        .executableTarget(name: examples, dependencies: products, path: folder, packageAccess: false),
         .testTarget(
-            name: tests, dependencies: [.target(name: examples)], path: ".build/releases/\(tests)", packageAccess: false
-        ),
+            name: examples + "Tests", dependencies: [.target(name: examples)], path: folder + "Tests",
+            packageAccess: false),
     ]
 }
 
@@ -376,6 +386,11 @@ extension Target {
         return .target(
             name: name.hasPrefix("Holdfast") ? name : "Holdfast" + name, dependencies: dependencies,
             path: "Sources/" + folder, resources: resources)
+    }
+
+    /// A test target, which may use `TestSupport`.
+    static func suite(_ name: String, _ uses: [Dependency], path: String? = nil, exclude: [String] = []) -> Target {
+        .testTarget(name: name, dependencies: uses + ["TestSupport"], path: path, exclude: exclude)
     }
 
     /// A program in `Tests/Support`, which can use only what any application can.

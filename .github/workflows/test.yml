@@ -15,7 +15,9 @@ jobs:
       options: --privileged --init
     timeout-minutes: 75
     steps:
+      # With the history, which has the examples of earlier releases.
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
       - run: git config --global --add safe.directory "$PWD"
       # The archive drill gets SeaweedFS from conda-forge.
       - uses: mamba-org/setup-micromamba@v2

@@ -6,11 +6,12 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastArchive
 
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ArchiveErasureTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ArchiveErasureTests {
     @Test(arguments: [nil, 20])
     func `an erased entity leaves restores and fetches at once, and the objects with the next search`(retained: Int?)
         async throws

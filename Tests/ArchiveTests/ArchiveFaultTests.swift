@@ -5,12 +5,13 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastArchive
 
 /// Archivers that stop or meet, stores that lose objects, and clusters that lose entries.
-@Suite(.serialized, .timeLimit(.minutes(3))) struct ArchiveFaultTests {
+@Suite(.queued, .timeLimit(.minutes(3))) struct ArchiveFaultTests {
     /// Also a full store, and a put whose answer is lost.
     @Test func `an archiver that is killed at any step leaves an archive that the next one continues`() async throws {
         try await ArchivedNode.run(retaining: 20) { test in

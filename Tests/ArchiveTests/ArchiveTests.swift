@@ -4,12 +4,13 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastArchive
 
 /// Archiving, restoring and fetching, when nothing fails.
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ArchiveTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ArchiveTests {
     @Test func `a round ships only what is new, and nothing of an idle cluster`() async throws {
         try await ArchivedNode.run { test in
             let store = WatchedStore(test.path)

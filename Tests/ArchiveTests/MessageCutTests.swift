@@ -5,12 +5,13 @@ import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastArchive
 
 /// Messages between entities are neither lost nor doubled, although the archiver never pauses the shards.
-@Suite(.serialized, .timeLimit(.minutes(2))) struct MessageCutTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct MessageCutTests {
     /// One id in each shard.
     private let ids = (0..<2).map { shard in
         (0...).lazy.map { "w\($0)" }.first { (try? EntityID($0).shard(of: 2)) == shard }!

@@ -4,12 +4,13 @@ import HoldfastNode
 import Logging
 import ServiceLifecycle
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
 /// An application's services, run beside a node.
-@Suite(.timeLimit(.minutes(2))) struct ApplicationServicesTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ApplicationServicesTests {
     /// Increments a counter when it starts and when it is stopped.
     private struct Teller: Service {
         let counters: EntityCollection<Counter>

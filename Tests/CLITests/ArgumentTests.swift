@@ -1,11 +1,12 @@
 import ArgumentParser
 import Foundation
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct ArgumentTests {
+@Suite(.queued) struct ArgumentTests {
     private func parse<C: ParsableCommand>(_: C.Type, _ arguments: String...) throws -> C {
         let command = try HoldfastCommand.parseAsRoot(arguments)
         return try #require(command as? C)
@@ -82,7 +83,7 @@ import Testing
     }
 }
 
-@Suite struct PastMomentTests {
+@Suite(.queued) struct PastMomentTests {
     private let now = Date(timeIntervalSince1970: 1_772_366_400.5)
 
     @Test(arguments: [
@@ -109,7 +110,7 @@ import Testing
     }
 }
 
-struct UnknownCommandTests {
+@Suite(.queued) struct UnknownCommandTests {
     @Test(arguments: ["certificates", "init", "counter"])
     func `a command that holdfast alone has is distinguished from a typing error`(word: String) {
         let unknown = UnknownCommand(word: word, group: "bank", commands: ["node", "entity"])

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct BenchWorkTests {
+@Suite(.queued) struct BenchWorkTests {
     @Test(arguments: [
         "", #"{"by":1}"#, "{number}", #"{"to":"{other}","cents":{number}}"#, "{other}{other}ü{number}{number}{other}",
     ])

@@ -1,10 +1,11 @@
 import HoldfastEntities
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
 /// A kind's name must not hide a name that the generated client needs.
-@Suite struct ClientNameTests {
+@Suite(.queued) struct ClientNameTests {
     struct Numbers: Entity {
         static let kind = "array"
         static let commands: Commands<Self> = [:]

@@ -4,11 +4,12 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct ClusterOverviewTests {
+@Suite(.queued) struct ClusterOverviewTests {
     private func report(_ shards: String) throws -> ClusterOverview {
         let json = """
             {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "members": [

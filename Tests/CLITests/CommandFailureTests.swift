@@ -3,11 +3,12 @@ import HoldfastEntities
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct CommandFailureTests {
+@Suite(.queued) struct CommandFailureTests {
     @Test(arguments: [
         (Failure.Code.malformed, 64), (.unknownMember, 64), (.tooLarge, 64), (.conflict, 65), (.unstorable, 65),
         (.unknownKind, 66),

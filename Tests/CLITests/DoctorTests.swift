@@ -7,13 +7,14 @@ import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 @testable import HoldfastGateway
 
 /// What `doctor` concludes from what it reads.
-@Suite struct DoctorTests {
+@Suite(.queued) struct DoctorTests {
     private func problems(_ findings: [Finding]) -> [Finding.Check] { findings.filter { !$0.well }.map(\.check) }
 
     private func text(_ findings: [Finding]) -> String {

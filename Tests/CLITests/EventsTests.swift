@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct JournalEventsTests {
+@Suite(.queued) struct JournalEventsTests {
     @Test func `a name with a slash is an id or a kind and an id`() {
         let names = JournalEvents.names("counter/alice")
         #expect(names.map(\.kind) == [nil, "counter"])
@@ -11,7 +12,7 @@ import Testing
     }
 }
 
-@Suite struct OutputPositionTests {
+@Suite(.queued) struct OutputPositionTests {
     /// Otherwise a stopped consumer prints one more batch, and the next reader prints it again.
     @Test func `closed output writes nothing more, and returns its last position`() async {
         let shown = OutputPosition(nil)

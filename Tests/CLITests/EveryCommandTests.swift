@@ -1,10 +1,11 @@
 import ArgumentParser
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
 /// Rules for all commands.
-@Suite struct EveryCommandTests {
+@Suite(.queued) struct EveryCommandTests {
     private func forEachCommand(_ body: ([String], CommandHelp) -> Void) throws {
         func walk(_ command: CommandHelp, _ path: [String]) {
             guard command.commandName != "help" else { return }

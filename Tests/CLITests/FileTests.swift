@@ -3,11 +3,12 @@ import Foundation
 import HoldfastGateway
 import HoldfastOperations
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct FileTests {
+@Suite(.queued) struct FileTests {
     private func inFolder(_ body: (String) throws -> Void) throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("files-\(UUID().uuidString)").path
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

@@ -2,12 +2,13 @@ import ArgumentParser
 import Foundation
 import HoldfastOperations
 import HoldfastStarter
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
 /// `holdfast init`. tools/system/starter builds and runs what it writes.
-@Suite struct InitTests {
+@Suite(.queued) struct InitTests {
     @Test(arguments: ["shop", "My-Shop_2", "a"]) func `names that suit a program, a package and a folder are accepted`(
         _ name: String
     ) throws {

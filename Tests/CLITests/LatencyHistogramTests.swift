@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct LatencyHistogramTests {
+@Suite(.queued) struct LatencyHistogramTests {
     @Test func `every value lies in a bucket that is at most a sixty fourth of it wide`() {
         var values: [UInt64] = [0, 1, 127, 128, 129, 255, 256, 1_000_000, UInt64(Int64.max), .max]
         for shift in 0..<64 {

@@ -3,6 +3,7 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
@@ -57,7 +58,7 @@ extension CheckedFile {
     }
 }
 
-@Suite struct LoadReaderTests {
+@Suite(.queued) struct LoadReaderTests {
     /// Each line as `id key payload`.
     private func read(
         _ text: String, _ command: String = "counter increment", columns: [String] = [],

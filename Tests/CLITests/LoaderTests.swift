@@ -7,12 +7,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
 import Logging
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
 /// Loads into a node that forgets all but its newest keys at once.
-@Suite(.timeLimit(.minutes(2))) struct LoaderTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct LoaderTests {
     private struct Fixture: Sendable {
         let cluster: Cluster
         let folder: String

@@ -1,10 +1,11 @@
 import Foundation
 import Logging
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct LineLogHandlerTests {
+@Suite(.queued) struct LineLogHandlerTests {
     // An eighth of a second is exact in binary, so nothing is rounded.
     private let time = Date(timeIntervalSince1970: 1_772_366_400.125)
 
@@ -23,7 +24,7 @@ import Testing
 }
 
 /// A node must not wait for a log reader that is slow or has stopped.
-@Suite struct LogOutputTests {
+@Suite(.queued) struct LogOutputTests {
     private func pipe() throws -> (reader: Int32, writer: Int32) {
         var ends: [Int32] = [0, 0]
         try #require(Foundation.pipe(&ends) == 0)

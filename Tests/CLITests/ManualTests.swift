@@ -1,10 +1,11 @@
 import ArgumentParser
 import Foundation
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct ManualTests {
+@Suite(.queued) struct ManualTests {
     private func page() throws -> [String] {
         ManualPage(root: try .root(), date: "March 1, 2026").lines
     }

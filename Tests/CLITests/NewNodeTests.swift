@@ -2,12 +2,13 @@ import ArgumentParser
 import Foundation
 import HoldfastEntities
 import HoldfastNode
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
 /// Commands that reach a new node before it has registered its kinds.
-@Suite(.timeLimit(.minutes(1))) struct NewNodeTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct NewNodeTests {
     private func withNode(running kinds: [any Entity.Type], _ body: (Node, Cluster) async throws -> Void) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("new-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -21,8 +22,15 @@ import Testing
 
     @Test func `a counter's command waits until the node has registered counters`() async throws {
         try await withNode(running: [Counter.self]) { node, cluster in
+            // Only a call that has seen the kind missing, and has then waited for it, fails with this reason.
+            try await wait("a call that waits for the kind") {
+                let failure = await #expect(throws: Failure.self) {
+                    try await cluster.counters(timeout: .milliseconds(200))
+                }
+                try #require(failure?.code == .timedOut)
+                return failure?.message.contains("is not registered in the cluster yet") == true
+            }
             async let counters = cluster.counters(timeout: .seconds(30))
-            try await Task.sleep(for: .milliseconds(300))
             _ = try await node.entities(Counter.self, shards: 1)
             #expect(try await counters["a"].send(Counter.Increment(by: 2)).reply == 2)
         }

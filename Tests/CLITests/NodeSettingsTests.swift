@@ -3,11 +3,12 @@ import Foundation
 import HoldfastNode
 import HoldfastOperations
 import Logging
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct NodeSettingsTests {
+@Suite(.queued) struct NodeSettingsTests {
     /// The settings from a file with `text`, variables and options.
     private func resolve(
         _ text: String? = nil, form: String = "json", environment: [String: String] = [:], _ arguments: String...

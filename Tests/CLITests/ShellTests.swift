@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct ShellTests {
+@Suite(.queued) struct ShellTests {
     /// What the shell shows after these bytes, with a bar for the cursor; an accepted line ends in ⏎.
     private func type(_ bytes: String, history: [String] = []) -> String {
         var keys = KeyReader()
@@ -75,7 +76,7 @@ import Testing
     }
 }
 
-@Suite struct TerminalTests {
+@Suite(.queued) struct TerminalTests {
     @Test func `colour is used only on terminals that allow it`() {
         #expect(Terminal.hasColor(isTerminal: true, environment: [:]))
         #expect(!Terminal.hasColor(isTerminal: false, environment: [:]))

@@ -1,9 +1,10 @@
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct SignalCounterTests {
+@Suite(.queued) struct SignalCounterTests {
     @Test func `a signal that is repeated at once counts as a duplicate`() {
         let now = ContinuousClock.now
         var counter = SignalCounter()
@@ -14,7 +15,7 @@ import Testing
     }
 }
 
-@Suite struct StopSignalTests {
+@Suite(.queued) struct StopSignalTests {
     @Test func `only the first signal counts`() {
         let stop = StopSignal()
         let count = Mutex(0)

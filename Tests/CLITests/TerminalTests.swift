@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
-@Suite struct TextTableTests {
+@Suite(.queued) struct TextTableTests {
     @Test func `columns are as wide as their widest cell`() {
         var table = TextTable(("NODE", .right), ("NAME", .left), ("OWNS", .right))
         table.add("1", "node-1", "4")
@@ -43,7 +44,7 @@ import Testing
     }
 }
 
-@Suite struct ProgressBarTests {
+@Suite(.queued) struct ProgressBarTests {
     @Test func `a progress bar shows the part that is done and the time left`() {
         let line = ProgressBar.line("copying", .bytes, 512 << 20, of: 2048 << 20, after: .seconds(2))
         #expect(line == "copying  [#####···············]  25 %  512 of 2,048 MiB  6 s left")

@@ -1,12 +1,13 @@
 import Foundation
 import HoldfastEntities
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
 
 /// Names and values that other languages cannot express directly. `Tests/EndToEnd/ClientTests.swift` runs the clients
 /// against a node.
-@Suite struct TypedClientTests {
+@Suite(.queued) struct TypedClientTests {
     /// An entity with the most difficult names possible.
     struct None: Entity {
         static let kind = "none"

@@ -1,8 +1,9 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
-@Suite struct ChildProcessTests {
+@Suite(.queued) struct ChildProcessTests {
     @Test func `a program that is still open for writing starts once it is closed`() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("child-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastCrashTesting
 
-@Suite struct NemesisPlanTests {
+@Suite(.queued) struct NemesisPlanTests {
     private func steps(_ nodes: Int, _ faults: [Fault], seed: UInt64 = 1, count: Int = 600) -> [PlannedFault] {
         var settings = CrashTestSettings(seed: seed, folder: "")
         settings.nodes = nodes

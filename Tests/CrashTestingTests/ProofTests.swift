@@ -1,11 +1,12 @@
 import Foundation
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastCrashTesting
 
 /// Adds every error that the crash test must find to journals and answers.
-@Suite struct ProofTests {
+@Suite(.queued) struct ProofTests {
     /// Two counters, a client with keys and one with a session, and three equal journals of their commands.
     private final class World {
         let folder = NSTemporaryDirectory() + "/holdfast-proof-\(UUID().uuidString.prefix(8))"

@@ -1,12 +1,13 @@
 import Foundation
 import HoldfastPrimitives
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 @testable import HoldfastCrashTesting
 
 /// The relay between two ends that speak the nodes' protocol.
-@Suite(.serialized) struct RelayTests {
+@Suite(.queued) struct RelayTests {
     /// A relay in front of two listeners, and a node's first message.
     private final class Bench {
         let ports: [Int]

@@ -1,10 +1,11 @@
 import Foundation
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastCrashTesting
 
-@Suite struct SteppedClockTests {
+@Suite(.queued) struct SteppedClockTests {
     @Test func `clock steps reach both ends of the range, and return to the right time`() {
         var generator = RandomGenerator(seed: 7)
         let steps = (0..<400).map { _ in SteppedClock.draw(&generator) }
@@ -27,7 +28,7 @@ extension Int64 {
     fileprivate var clampedForTest: Int64 { self == .min ? .max : self }
 }
 
-@Suite struct HTTPAnswerTests {
+@Suite(.queued) struct HTTPAnswerTests {
     @Test func `an HTTP answer is complete only once it has its Content-Length`() {
         let whole = Array("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}".utf8)
         #expect(HTTPCaller.parse(whole)?.status == 200)

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastCrashTesting
 
-@Suite struct WriteGapsTests {
+@Suite(.queued) struct WriteGapsTests {
     private func call(_ group: UInt32, term: UInt64, _ from: Int64, _ to: Int64) -> CounterCall {
         var call = CounterCall(entity: 0, caller: 0, number: 1, by: 1, from: from, to: to)
         (call.group, call.term, call.ending) = (group, term, .answered)

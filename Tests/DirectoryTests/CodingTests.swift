@@ -1,9 +1,10 @@
 import HoldfastDirectory
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite("The directory as JSON")
+@Suite("The directory as JSON", .queued)
 struct CodingTests {
     func text(_ value: some Encodable) throws -> String { String(decoding: try JSON.encode(value), as: UTF8.self) }
 

@@ -1,8 +1,9 @@
 import HoldfastDirectory
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite("GroupOrder")
+@Suite("GroupOrder", .queued)
 struct GroupOrderTests {
     /// Voters 1, 2, 3 and learner 4, led by 1, all caught up.
     let report = GroupReport(

@@ -1,9 +1,10 @@
 import HoldfastDirectory
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite("DirectoryState, kinds and shards")
+@Suite("DirectoryState, kinds and shards", .queued)
 struct KindTests {
     @Test("The number of shards is fixed at registration; another one is refused with both numbers")
     func shardCountIsFixed() throws {
@@ -148,7 +149,7 @@ struct KindTests {
     }
 }
 
-@Suite("DirectoryState, moves by an operator")
+@Suite("DirectoryState, moves by an operator", .queued)
 struct MoveTests {
     @Test("A shard moves to one of its replicas by a transfer of leadership alone")
     func toReplica() throws {

@@ -1,5 +1,6 @@
 import HoldfastDirectory
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 /// The code of the refusal that `body` throws.
@@ -12,7 +13,7 @@ func refusal(_ body: () throws -> Void) -> DirectoryRefusal? {
     }
 }
 
-@Suite("DirectoryState, members")
+@Suite("DirectoryState, members", .queued)
 struct MemberTests {
     let founding = DirectoryCommand.found(
         cluster: unique(1_000), file: unique(1), name: "one", address: address(1), startCounter: 1, process: unique(9))

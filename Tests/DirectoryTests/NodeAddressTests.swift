@@ -1,7 +1,8 @@
 import HoldfastDirectory
+import TestSupport
 import Testing
 
-@Suite("NodeAddress")
+@Suite("NodeAddress", .queued)
 struct NodeAddressTests {
     @Test(
         "An address survives a round trip through text",

@@ -2,6 +2,7 @@ import Foundation
 import HoldfastDirectory
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 /// A cluster whose groups follow every placement at once.
@@ -80,7 +81,7 @@ struct PlacedCluster {
     var ownerZones: Set<Character> { Set(directory.zones(of: directory.shards.compactMap(\.preferredLeader))) }
 }
 
-@Suite("Placement by kind, zone and load")
+@Suite("Placement by kind, zone and load", .queued)
 struct PlacementTests {
     @Test func `each kind stays balanced to within one shard as the cluster grows`() throws {
         var cluster = try PlacedCluster("-", kinds: [10, 10, 10, 7, 32, 1])

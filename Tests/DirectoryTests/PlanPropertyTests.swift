@@ -1,11 +1,12 @@
 import Foundation
 import HoldfastDirectory
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite("plan, over random clusters")
+@Suite("plan, over random clusters", .queued)
 struct PlanPropertyTests {
-    /// For a long run: `HOLDFAST_TEST_SEEDS=5000 swift test -c release --filter PlanPropertyTests`.
+    /// For a long run: `HOLDFAST_TEST_SEEDS=5000 tools/test Directory PlanPropertyTests`.
     static let seeds = 1...(ProcessInfo.processInfo.environment["HOLDFAST_TEST_SEEDS"].flatMap(UInt64.init) ?? 40)
 
     /// A balanced cluster of random size.

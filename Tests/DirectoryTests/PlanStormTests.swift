@@ -1,8 +1,9 @@
 import HoldfastDirectory
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite("plan, under disturbance")
+@Suite("plan, under disturbance", .queued)
 struct PlanStormTests {
     func expectDone(_ model: ClusterModel, _ seed: UInt64) { PlanPropertyTests().expectDone(model, seed) }
 

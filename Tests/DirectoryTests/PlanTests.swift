@@ -1,11 +1,11 @@
 import HoldfastDirectory
 import HoldfastPrimitives
+import TestSupport
 import Testing
-import Transcripts
 
 /// Scenarios as transcripts: the plan of each round until it is empty. Leaves out rounds that only record
 /// configurations.
-@Suite("plan, step by step")
+@Suite("plan, step by step", .queued)
 struct PlanTests {
     private static let transcripts = Transcripts()
 

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastProcesses
 import HoldfastTesting
+import TestSupport
 import Testing
 
 /// Nodes of `holdfast-examples`, and programs that import the client that it prints.
@@ -37,6 +38,13 @@ struct ClientBench {
 
     private func write(_ text: String, to name: String) throws {
         try text.write(toFile: "\(stage.folder)/\(name)", atomically: true, encoding: .utf8)
+    }
+
+    private static let scripts = URL(filePath: #filePath).deletingLastPathComponent().path + "/Scripts"
+
+    /// The text of a program in `Scripts`, in this language.
+    func script(_ name: String) throws -> String {
+        try String(contentsOfFile: "\(Self.scripts)/\(name).\(runtime == .python ? "py" : "ts")", encoding: .utf8)
     }
 
     /// Runs a command of the nodes' program.
@@ -87,12 +95,11 @@ struct ClientBench {
         #expect(checked.exit == .code(0), "\(checked)")
     }
 
-    /// Starts a Python program that gets the first node's URL, and prints its own.
-    func startProxy(_ program: String) async throws -> ChildProcess {
-        try write(program, to: "proxy.py")
+    /// Starts a Python program of `Scripts` that gets the first node's URL, and prints its own.
+    func startProxy(_ name: String) async throws -> ChildProcess {
         let proxy = try ChildProcess.start(
             ChildProcess.Launch(
-                executable: installed("python3")!, arguments: ["\(stage.folder)/proxy.py", url],
+                executable: installed("python3")!, arguments: ["\(Self.scripts)/\(name).py", url],
                 errorFile: "\(stage.folder)/proxy.err"))
         #expect(await waitUntil(within: .seconds(20)) { proxy.output.contains("\n") })
         return proxy

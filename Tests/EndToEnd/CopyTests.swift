@@ -2,6 +2,7 @@ import Foundation
 import Holdfast
 import HoldfastPrimitives
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
@@ -10,9 +11,9 @@ extension EndToEnd {
     /// Compares backups, restores, exports and verifications of random histories.
     @Suite struct Copies {
         /// `HOLDFAST_COPIES=50` in the environment for a long run.
-        private static let seeds =
-            1...UInt64(
-                ProcessInfo.processInfo.environment["HOLDFAST_COPIES"].flatMap { UInt64($0) } ?? (isLong ? 3 : 1))
+        private static let count =
+            ProcessInfo.processInfo.environment["HOLDFAST_COPIES"].flatMap { UInt64($0) } ?? (isLongRun ? 3 : 1)
+        private static let seeds = firstSeed..<firstSeed + count
         private static let program = (Stage.executable as NSString).deletingLastPathComponent + "/holdfast-examples"
 
         /// What a seed decides: the nodes' settings and their faults.

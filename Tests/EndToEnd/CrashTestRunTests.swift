@@ -2,6 +2,7 @@ import Foundation
 import HoldfastCLI
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -57,6 +58,6 @@ extension EndToEnd {
 extension Trait where Self == ConditionTrait {
     /// For tests that only `tools/test --long` runs.
     static var long: Self {
-        .enabled(if: ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1", "needs HOLDFAST_LONG=1")
+        .enabled(if: isLongRun, "needs HOLDFAST_LONG=1")
     }
 }

@@ -11,6 +11,16 @@ extension EndToEnd {
             return Dictionary(checks.map { ($0["check"]?.string ?? "", $0) }) { first, _ in first }
         }
 
+        @Test(arguments: [("1", true), ("0", false), ("", false)])
+        func `the doctor reports a switch for tests that is on`(value: String, isOn: Bool) async throws {
+            try await Stage.run { stage in
+                let result = try await stage.run(
+                    ["doctor", "--data", stage.folder], environment: ["HOLDFAST_SMALL_STEPS": value])
+                let lines = result.output.split(separator: "\n").filter { $0.contains("HOLDFAST_SMALL_STEPS") }
+                #expect(lines.map { $0.hasPrefix("problem") } == (isOn ? [true] : []), "\(result)")
+            }
+        }
+
         @Test func `the doctor detects a wrong clock, and does not change the folder`() async throws {
             try await Stage.run { stage in
                 let first = try await stage.startOne()
@@ -18,7 +28,11 @@ extension EndToEnd {
                 let offset = stage.folder + "/clock"
                 try withUnsafeBytes(of: Int64(90_000).littleEndian) { Data($0) }.write(to: URL(fileURLWithPath: offset))
                 launch.environment["HOLDFAST_CLOCK_OFFSET_FILE"] = offset
-                _ = try await stage.start(launch)
+                let shifted = try await stage.start(launch)
+                for (node, isWarned) in [(first, false), (shifted, true)] {
+                    let log = try String(contentsOfFile: node.launch.logFile, encoding: .utf8)
+                    #expect(log.contains("a switch for tests is on") == isWarned, "\(log)")
+                }
 
                 // Beside a running node. Ignores other problems of this machine.
                 let data = first.launch.data

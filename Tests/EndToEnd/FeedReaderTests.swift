@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 private let python = installed("python3")

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 /// `curl`, as the README has it.

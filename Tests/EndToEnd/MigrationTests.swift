@@ -70,16 +70,19 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: ["0.3.0-3", "0.3.0-floor2", "0.4.0-3"], [("restore", "backup"), ("import", "export.jsonl")])
-        func `a backup or export of a release becomes a cluster`(
-            archive: String, source: (command: String, file: String)
-        ) async throws {
+        private static let copies: [(release: String, file: String)] =
+            ["0.3.0-3", "0.3.0-floor2", "0.4.0-3"].flatMap { [($0, "backup"), ($0, "export.jsonl")] }
+            + [("0.4.0-3", "archive")]
+
+        @Test(arguments: copies)
+        func `a backup, export or archive of a release becomes a cluster`(release: String, file: String) async throws {
             try await Stage.run { stage in
-                try await unpack(archive, on: stage)
+                try await unpack(release, on: stage)
+                let command = file == "export.jsonl" ? "import" : "restore"
                 var launch = try stage.launch("new")
                 launch.executable = try builtProgram("holdfast-examples")
                 let made = try await stage.run(
-                    ["journal", source.command, "--from", "\(stage.folder)/\(source.file)", "--data", launch.data],
+                    ["journal", command, "--from", "\(stage.folder)/\(file)", "--data", launch.data],
                     executable: launch.executable)
                 try #require(made.exit == .code(0), "\(made)")
                 let examples = Examples(stage: stage, node: try await stage.start(launch))
@@ -90,13 +93,14 @@ extension EndToEnd {
         }
 
         private func unpack(_ name: String, on stage: Stage) async throws {
-            let archive = URL(filePath: #filePath).deletingLastPathComponent().path + "/Golden/\(name).tar.gz"
+            let archive =
+                URL(filePath: #filePath).deletingLastPathComponent().path + "/../Releases/Golden/\(name).tar.gz"
             let unpacked = try await stage.run(
                 ["tar", "-xzf", archive, "-C", stage.folder], executable: "/usr/bin/env")
             try #require(unpacked.exit == .code(0), "\(unpacked)")
         }
 
-        /// A cluster with the data of `Golden/record-examples`.
+        /// A cluster with the data of `Releases/Golden/record-examples`.
         private struct Examples {
             let stage: Stage
             let node: ChildNode

@@ -1,7 +1,7 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
-import Transcripts
 
 extension EndToEnd {
     /// The commands' output for people. A change shows as a diff of `Transcripts/commands.txt`.

@@ -1,21 +1,9 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
-/// The path of an installed program. The checks of `tools/test` install mypy in `.build/python`.
-func installed(_ name: String) -> String? {
-    let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../.."
-    return ["/usr/bin/", "/bin/", "/usr/local/bin/", "/opt/homebrew/bin/", root + "/.build/python/bin/"]
-        .map { $0 + name }.first(where: FileManager.default.isExecutableFile)
-}
-
 extension Trait where Self == ConditionTrait {
-    /// Skips a test unless these programs are installed, and names the missing ones.
-    static func needs(_ programs: String...) -> Self {
-        let missing = programs.filter { installed($0) == nil }
-        return .enabled(if: missing.isEmpty, "not installed: \(missing.joined(separator: ", "))")
-    }
-
     static var needsBrowser: Self { .enabled(if: Browser.executable != nil, "not installed: chromium") }
 
     /// What runs and type-checks the printed clients.

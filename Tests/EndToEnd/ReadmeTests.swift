@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastCLI
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {

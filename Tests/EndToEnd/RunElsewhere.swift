@@ -9,8 +9,8 @@ struct RunElsewhere {
     static let list: [String: RunElsewhere] = [
         // The rest of the script, tools/prepare and a build, has run before any test.
         "tools/demo": Self(file: "Tests/EndToEnd/DemoTests.swift", words: #"["demo", "--folder", folder]"#),
-        // It runs this test.
-        "tools/test": Self(file: "tools/test", words: "swift test --skip-build"),
+        // Builds, and runs most other tests.
+        "tools/test": Self(file: ".ci/run", words: "\ntools/test\n"),
         // Creates and builds a package, which takes minutes, so it is part of the long run.
         "holdfast init shop": Self(file: "tools/system/starter", words: "init shop --holdfast"),
         // Takes half a minute.

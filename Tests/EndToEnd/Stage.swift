@@ -2,15 +2,13 @@ import Foundation
 import Holdfast
 import HoldfastOperations
 import HoldfastProcesses
+import TestSupport
 import Testing
 
-/// Contains all tests with real processes, of which four run at a time; see `TestSlots`.
+/// Contains all tests with real processes, of which four run at a time; see `TestQueue`.
 @Suite struct EndToEnd {
-    /// Whether this is the long run, which has `HOLDFAST_LONG=1` in its environment.
-    static let isLong = ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1"
-
     /// The cases of a test: variations of the same behaviour only run in the long run.
-    static func cases<Case>(_ always: [Case], long: [Case]) -> [Case] { isLong ? always + long : always }
+    static func cases<Case>(_ always: [Case], long: [Case]) -> [Case] { isLongRun ? always + long : always }
 }
 
 /// A folder for the test, the nodes started in it, and the `holdfast` program. Ends all processes and deletes the
@@ -27,18 +25,13 @@ final class Stage {
 
     /// - Parameter isAlone: for tests that measure time.
     static func run(isAlone: Bool = false, _ body: (Stage) async throws -> Void) async throws {
-        let place = await TestSlots.shared.take(isAlone: isAlone)
-        let start = ContinuousClock.now
-        do {
+        try await TestQueue.run(isAlone: isAlone) {
+            let start = ContinuousClock.now
             try await run(body)
-        } catch {
-            await TestSlots.shared.giveBack(place)
-            throw error
+            // The test runner's duration includes the wait for a slot.
+            let seconds = Double(Int((ContinuousClock.now - start) / .milliseconds(100))) / 10
+            print("Ran for \(seconds) seconds: \(Test.current?.name ?? "")")
         }
-        await TestSlots.shared.giveBack(place)
-        // The test runner's duration includes the wait for a place.
-        let seconds = Double(Int((ContinuousClock.now - start) / .milliseconds(100))) / 10
-        print("Ran for \(seconds) seconds: \(Test.current?.name ?? "")")
     }
 
     private static func run(_ body: (Stage) async throws -> Void) async throws {

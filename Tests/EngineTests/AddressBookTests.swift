@@ -1,11 +1,12 @@
 import HoldfastDirectory
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Which processes a node accepts as other members (hazard amnesia).
-@Suite struct AddressBookTests {
+@Suite(.queued) struct AddressBookTests {
     private let peer = NodeID(2)
     private let file = UniqueID.random()
     private let cluster = UniqueID.random()

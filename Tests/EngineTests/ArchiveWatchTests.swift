@@ -5,12 +5,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// The archive's lease and problem, and what nodes may trim.
-@Suite struct ArchiveWatchTests {
+@Suite(.queued) struct ArchiveWatchTests {
     private let one = Self.archiver("one")
     private let two = Self.archiver("two")
     private let archive = UniqueID.random()

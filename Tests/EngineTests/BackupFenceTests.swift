@@ -3,12 +3,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// A shard that is held for a backup accepts no commands, whatever way they arrive.
-@Suite struct BackupFenceTests {
+@Suite(.queued) struct BackupFenceTests {
     private let group = GroupID(1)
 
     private func increment(_ attempt: Attempt = .first, key: String? = nil) throws -> Request {

@@ -1,12 +1,13 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Several batches under way, on a disk that the test completes one by one.
-@Suite struct BatchOrderTests {
+@Suite(.queued) struct BatchOrderTests {
     private let node: LoneNode
     private var engine: Engine { node.engine }
 

@@ -4,13 +4,14 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Clients can send anything, and any amount at once. Each limit is reached here, and the node continues to work
 /// (hazard floods).
-@Suite struct BoundsTests {
+@Suite(.queued) struct BoundsTests {
     private func command(_ by: String = #"{"by":1}"#, entity: String = "a", key: String? = nil) -> Request {
         .command(
             EntityCommand(

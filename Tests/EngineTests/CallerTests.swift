@@ -3,12 +3,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// The client's identity is set by the node that authenticated it, and recorded.
-@Suite struct CallerTests {
+@Suite(.queued) struct CallerTests {
     private func command(by caller: String?, at revision: UInt64? = nil) -> EntityCommand {
         EntityCommand(
             kind: Counter.kind, entity: Array("a".utf8), name: "increment", payload: Array(#"{"by":1}"#.utf8),

@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct ComparisonQueueTests {
+@Suite(.queued) struct ComparisonQueueTests {
     /// No journal answers, so each comparison takes its full time, and the first shard is due again before the last.
     @Test func `every shard gets its comparison although all are always due`() throws {
         var settings = EngineSettings()

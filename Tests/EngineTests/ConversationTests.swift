@@ -1,13 +1,13 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
-import Transcripts
 
 @testable import HoldfastEngine
 
 /// A node's answers, request by request.
-@Suite struct ConversationTests {
+@Suite(.queued) struct ConversationTests {
     private static let transcripts = Transcripts()
 
     private static func text(_ response: Response?) -> String {

@@ -4,11 +4,12 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct CounterExpiryTests {
+@Suite(.queued) struct CounterExpiryTests {
     private static let id = Array("a".utf8)
     private let add = Counter.Add(by: 1, max: 3, expiresIn: 10)
 

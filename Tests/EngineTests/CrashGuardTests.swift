@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-struct CrashGuardTests {
+@Suite(.queued) struct CrashGuardTests {
     @Test func `a process knows the executions that crashed both processes before it`() {
         final class Recorder: ExecutionRecorder {
             var remembered: Set<UInt64> = []

@@ -4,12 +4,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Changes of the directory have three outcomes and a request id, as commands have.
-@Suite struct DirectoryChangeTests {
+@Suite(.queued) struct DirectoryChangeTests {
     private func body(_ command: DirectoryCommand) throws -> [UInt8] {
         try JSON.encode(DirectoryChange(command, request: .random()))
     }

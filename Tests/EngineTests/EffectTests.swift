@@ -4,12 +4,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// An effect is tried until it is done or a person decides, under one key that no other effect has.
-@Suite struct EffectTests {
+@Suite(.queued) struct EffectTests {
     struct Shop: Entity {
         static let kind = "shop"
         static let commands: Commands<Self> = ["sell": Sell.self, "sold": Sold.self, "lost": Lost.self]

@@ -3,12 +3,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// What the engine says about an erasure or a drop stays true.
-@Suite struct ErasureTests {
+@Suite(.queued) struct ErasureTests {
     private let cluster: ThreeEngines
     private let entity = Array("a".utf8)
 

@@ -1,10 +1,11 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// How a node notices that it has lost a peer, an owner or the majority.
-struct FailureDetectionTests {
+@Suite(.queued) struct FailureDetectionTests {
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func `a silent peer is suspected once, but not for the time that this process was paused`() {

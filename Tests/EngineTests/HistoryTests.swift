@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct HistoryTests {
+@Suite(.queued) struct HistoryTests {
     @Test
     func
         `a read of events is answered at once if its replica is removed, and the late result is ignored`()

@@ -3,11 +3,12 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct JoiningTests {
+@Suite(.queued) struct JoiningTests {
     private let founder = NodeID(1)
     private let leader = NodeID(5)
 

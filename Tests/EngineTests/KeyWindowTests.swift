@@ -4,11 +4,12 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct KeyWindowTests {
+@Suite(.queued) struct KeyWindowTests {
     private func increment(_ key: String, by: Int64 = 1, revision: UInt64? = nil) -> Request {
         .command(
             EntityCommand(

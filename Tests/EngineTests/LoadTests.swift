@@ -3,11 +3,12 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct LoadTests {
+@Suite(.queued) struct LoadTests {
     private func increment(_ entity: String, key: String) -> Request {
         .command(
             EntityCommand(

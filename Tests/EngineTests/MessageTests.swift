@@ -3,12 +3,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Messages in great numbers and in cycles, and what a stuck receiver or handler leaves running.
-@Suite struct MessageTests {
+@Suite(.queued) struct MessageTests {
     struct Relay: Entity {
         static let kind = "relay"
         static let commands: Commands<Self> = ["pass": Pass.self, "begin": Begin.self]

@@ -3,11 +3,12 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct OperatorLogTests {
+@Suite(.queued) struct OperatorLogTests {
     private func request(_ request: OperatorLogRequest) throws -> Request {
         .cluster(.directory(try JSON.encode(request)))
     }

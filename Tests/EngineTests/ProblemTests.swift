@@ -4,11 +4,12 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct ProblemTests {
+@Suite(.queued) struct ProblemTests {
     private struct Shop: Entity {
         static let kind = "shop"
         static let commands: Commands<Self> = ["sell": Sell.self]

@@ -3,12 +3,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// When all nodes are ready, any one may stop; and a node does not wait for another that is down.
-@Suite struct ReadinessTests {
+@Suite(.queued) struct ReadinessTests {
     private let cluster: ThreeEngines
 
     init() throws { cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 3) }

@@ -4,12 +4,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Rebuilds and quarantines of the entity “a” on three nodes.
-@Suite struct RebuildTests {
+@Suite(.queued) struct RebuildTests {
     struct List: Entity {
         static let kind = "list"
         static let commands: Commands<Self> = ["add": Add.self]

@@ -5,12 +5,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// The cases of a recovery that the simulator meets rarely or never.
-@Suite struct RecoveryPlanTests {
+@Suite(.queued) struct RecoveryPlanTests {
     private let nodes = (1...5).map { NodeID($0) }
     private var lost: [NodeID] { Array(nodes[2...]) }
 

@@ -4,12 +4,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Release 0.3 sends and expects these bytes. They are written out here, so that no change of the codec can move them.
-@Suite struct ReleasedBytesTests {
+@Suite(.queued) struct ReleasedBytesTests {
     /// A text with its 16-bit length.
     private static func short(_ text: String) -> [UInt8] { [UInt8(text.utf8.count), 0] + text.utf8 }
     private static func u64(_ value: UInt8) -> [UInt8] { [value, 0, 0, 0, 0, 0, 0, 0] }

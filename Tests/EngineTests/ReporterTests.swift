@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-struct ReporterTests {
+@Suite(.queued) struct ReporterTests {
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func `leaders report changes often, and their full state at longer intervals`() {

@@ -2,11 +2,12 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct RequestOrderTests {
+@Suite(.queued) struct RequestOrderTests {
     private func increment(_ entity: String, key: String?) -> Request {
         .command(
             EntityCommand(

@@ -4,12 +4,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Groups at rest cost nothing, and wake without the sweep, which takes half a second for 150 shards.
-@Suite struct RestTests {
+@Suite(.queued) struct RestTests {
     struct Alarm: Entity {
         static let kind = "alarm"
         static let commands: Commands<Self> = ["wind": Wind.self, "ring": Ring.self]

@@ -3,12 +3,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// The entries that follow a checkpoint to a new replica.
-struct RetainedTransferTests {
+@Suite(.queued) struct RetainedTransferTests {
     private let leader = NodeID(1)
     private let follower = NodeID(2)
     private let log: [Entry]

@@ -2,11 +2,12 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
-@Suite struct RolledBackDiskTests {
+@Suite(.queued) struct RolledBackDiskTests {
     @Test func `a log that contradicts its leader stops the node, with the shard's name and advice`() throws {
         let node = try LoneNode()
         let replica = try #require(node.engine.replica(GroupID(1)))

@@ -4,12 +4,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Any node answers for any entity, wherever replicas have moved.
-@Suite struct RouteTests {
+@Suite(.queued) struct RouteTests {
     /// Sends a command for each shard through each node, and returns those that were not committed at once.
     /// - Parameter joining: nodes that get no commands yet.
     private func failures(_ cluster: ThreeEngines, except joining: Set<NodeID> = []) throws -> [String] {

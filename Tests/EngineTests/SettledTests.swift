@@ -3,12 +3,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// "Settled" means that all members answer, and that no move is planned or under way.
-@Suite struct SettledTests {
+@Suite(.queued) struct SettledTests {
     private func status(_ cluster: ThreeEngines) -> ClusterStatus? {
         cluster.engines.lazy.compactMap { $0.clusterStatus() }.first
     }

@@ -1,12 +1,13 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Requests about whole shards, in their wire format.
-@Suite struct ShardQuestionTests {
+@Suite(.queued) struct ShardQuestionTests {
     private let questions = [
         ShardQuestion(
             kind: "counter", shard: 7,

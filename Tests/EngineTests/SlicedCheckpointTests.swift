@@ -2,12 +2,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// The engine's part in checkpoints that the journal writes in slices.
-@Suite struct SlicedCheckpointTests {
+@Suite(.queued) struct SlicedCheckpointTests {
     /// A node that has changed this many counters. Its next tick passes their checkpoint to the journal.
     private func node(changing count: Int, isReporting: Bool, ticks: Bool = true) throws -> (LoneNode, Replica) {
         var settings = EngineSettings()

@@ -1,11 +1,12 @@
 import HoldfastPrimitives
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// The digests by which replicas compare their states.
-@Suite struct StateDigestTests {
+@Suite(.queued) struct StateDigestTests {
     private func page(_ states: [(id: String, revision: UInt64, state: String)], isLast: Bool = true) -> StateDigests {
         var digests = StateDigests(index: LogIndex(7))
         for state in states {

@@ -2,6 +2,7 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
@@ -16,7 +17,7 @@ private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLa
     return StateDigests(index: LogIndex(7), states: digests, isLast: isLast)
 }
 
-struct CheckpointScheduleTests {
+@Suite(.queued) struct CheckpointScheduleTests {
     private var checkpoints = Checkpoints(written: .zero)
 
     private func isDue(
@@ -59,7 +60,7 @@ struct CheckpointScheduleTests {
     }
 }
 
-struct CheckpointTransferTests {
+@Suite(.queued) struct CheckpointTransferTests {
     private let leader = NodeID(1)
     private let follower = NodeID(2)
     private let point = SnapshotPoint(index: LogIndex(7), term: Term(1), checksum: 5, configuration: .none)
@@ -129,7 +130,7 @@ struct CheckpointTransferTests {
     }
 }
 
-struct ComparisonTests {
+@Suite(.queued) struct ComparisonTests {
     private let members = [NodeID(1), NodeID(2)]
     private let settings = EngineSettings()
     private var comparison = Comparison()
@@ -190,7 +191,7 @@ struct ComparisonTests {
     }
 }
 
-struct StateMigrationTests {
+@Suite(.queued) struct StateMigrationTests {
     @Test func `states of other code are loaded page by page, and a lost load is repeated`() {
         var migration = StateMigration()
         migration.resume { _ in true }
@@ -217,7 +218,7 @@ struct StateMigrationTests {
     }
 }
 
-struct TrimmingTests {
+@Suite(.queued) struct TrimmingTests {
     private var retention = Retention()
 
     /// The first entry to keep of 1,000, of which 100 are retained, and 300 more for consumers.

@@ -3,13 +3,14 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 
 /// Some clients, as over HTTP, do not say that they retry after a crash. Their command must not crash the next owner as
 /// well (hazard trapping-code).
-@Suite struct SuspectTests {
+@Suite(.queued) struct SuspectTests {
     private func command(_ key: String?, _ attempt: Attempt = .first, by: Int = 1) -> Request {
         .command(
             EntityCommand(

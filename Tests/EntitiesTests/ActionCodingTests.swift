@@ -1,11 +1,12 @@
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEntities
 
 /// The hand-written encoding must equal that of `Codable`.
-@Suite struct ActionCodingTests {
+@Suite(.queued) struct ActionCodingTests {
     private static let shallow = JSONText(checked: Array(#"{"cents":5,"note":"\"quoted\" [{"}"#.utf8))
     /// Nested objects, `depth` levels deep.
     private static func nested(_ depth: Int) -> JSONText {

@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 /// The least code that an application needs: other types are inferred.
@@ -41,7 +42,7 @@ private struct Door: Entity {
     struct AlreadyOpen: Error, Codable, Equatable { var since: Int }
 }
 
-@Suite("What an author writes and a caller gets")
+@Suite("What an author writes and a caller gets", .queued)
 struct AuthoringTests {
     private static let shard = ShardID(kind: "door", number: 2)
 
@@ -150,7 +151,7 @@ struct AuthoringTests {
     }
 }
 
-@Suite("The counter")
+@Suite("The counter", .queued)
 struct CounterTests {
     @Test("the counter's JSON matches the documented format")
     func json() throws {

@@ -1,8 +1,9 @@
 import HoldfastEntities
 import HoldfastJSON
+import TestSupport
 import Testing
 
-@Suite struct CounterCodingTests {
+@Suite(.queued) struct CounterCodingTests {
     private func holdsTogether<Value: Codable & Sendable & Equatable>(_ value: Value) throws {
         let bytes = try JSON.encode(value)
         #expect(try JSONCoder<Value>().encode(value) == bytes)

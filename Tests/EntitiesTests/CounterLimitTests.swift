@@ -1,8 +1,9 @@
 import HoldfastEntities
 import HoldfastJSON
+import TestSupport
 import Testing
 
-@Suite struct CounterLimitTests {
+@Suite(.queued) struct CounterLimitTests {
     private func counter(_ balance: Int64) -> Counter {
         var counter = Counter()
         counter.balance = balance

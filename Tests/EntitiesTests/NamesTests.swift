@@ -1,8 +1,9 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite("Names of entities and shards")
+@Suite("Names of entities and shards", .queued)
 struct NamesTests {
     @Test(
         "an entity id is 1 to 512 bytes of UTF-8",

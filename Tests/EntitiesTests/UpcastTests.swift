@@ -1,10 +1,11 @@
 import HoldfastJSON
+import TestSupport
 import Testing
 
 @testable import HoldfastEntities
 
 /// Reading events that older code wrote.
-@Suite struct UpcastTests {
+@Suite(.queued) struct UpcastTests {
     private let upcasts: Upcasts = [
         .split("paidAndSent", in: 3) { [("paid", $0), ("sent", [:])] },
         .rename("added", to: "itemAdded", in: 2),

@@ -1,11 +1,12 @@
 import Foundation
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 
-@Suite(.enabled(if: ProcessInfo.processInfo.environment["HOLDFAST_LONG"] != nil, "needs HOLDFAST_LONG=1"))
+@Suite(.queued, .enabled(if: isLongRun, "needs HOLDFAST_LONG=1"))
 struct ChosenIDsTests {
     @Test func `a crash test uses a workload's ids, and sends no commands to an included kind`() async throws {
         var accounts = Workload<BankAccount>(

@@ -1,10 +1,11 @@
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 
 /// The cart and the limiter in the simulator. `Tests/EndToEnd` tests the account with real processes.
-@Suite struct FaultTests {
+@Suite(.queued) struct FaultTests {
     @Test func `carts stay within their bounds under every simulated fault`() async throws {
         let workload = Workload<ShoppingCart> { random in
             let article = ["tea", "cup", "spoon"].randomElement(using: &random)!

@@ -2,6 +2,7 @@ import Foundation
 import Holdfast
 import HoldfastProtocol
 import HoldfastTesting
+import TestSupport
 import Testing
 
 /// What has to happen once a night in the whole cluster. There is one such entity, `main`.
@@ -41,7 +42,7 @@ struct Nightly: Entity {
     }
 }
 
-@Suite struct NightlyTests {
+@Suite(.queued) struct NightlyTests {
     @Test func `the books are closed every night, at the hour that was set last`() throws {
         let nightly = EntityTester<Nightly>()
         // 24 October 2026, 12:00 in Berlin. The clocks are put back in the night that follows.

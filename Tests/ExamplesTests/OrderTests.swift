@@ -1,10 +1,11 @@
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 
-@Suite struct OrderTests {
+@Suite(.queued) struct OrderTests {
     let order = EntityTester<Order>()
 
     private func place() throws {

@@ -1,10 +1,11 @@
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 
-@Suite struct RateLimiterTests {
+@Suite(.queued) struct RateLimiterTests {
     let limiter = EntityTester<RateLimiter>()
 
     @discardableResult

@@ -1,5 +1,6 @@
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
 // The entities of the article *A unique name*.
@@ -90,7 +91,7 @@ struct User: Entity {
     }
 }
 
-@Suite struct RecipeTests {
+@Suite(.queued) struct RecipeTests {
     @Test func `an address has one owner, and is free again once the owner changes it`() throws {
         let (ann, bob, address) = (EntityTester<User>(), EntityTester<User>(), EntityTester<Address>())
         (ann.context, bob.context) = (Context(id: "ann"), Context(id: "bob"))

@@ -3,12 +3,13 @@ import Holdfast
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastSchemas
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 
 /// Compares schemas derived from types with what those types encode.
-@Suite struct SchemaTests {
+@Suite(.queued) struct SchemaTests {
     /// Describes how a value violates its schema; nil if it does not. Supports the part of JSON Schema that our schemas
     /// use.
     private func flaw(of value: JSONValue, _ schema: JSONValue, at place: String = "") -> String? {

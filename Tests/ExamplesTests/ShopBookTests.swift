@@ -1,13 +1,14 @@
 import Holdfast
 import HoldfastPrimitives
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 @testable import HoldfastTesting
 
 /// Adds every error that a crash test of the examples must find to committed histories.
-@Suite struct ShopBookTests {
+@Suite(.queued) struct ShopBookTests {
 
     /// A record of one event, caused by a client or by another entity's message.
     private func record(_ id: String, _ event: String, isOwn: Bool = false) -> EntryRecord {

@@ -1,9 +1,10 @@
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 
-@Suite struct ShoppingCartTests {
+@Suite(.queued) struct ShoppingCartTests {
     let cart = EntityTester<ShoppingCart>()
 
     @Test func `articles are added and removed`() throws {

@@ -1,11 +1,12 @@
 import Foundation
 import HoldfastPrimitives
 import HoldfastShards
+import TestSupport
 import Testing
 
 /// Gives every decoder of external bytes valid messages that are cut off at every byte, or have one bit flipped.
 /// `tools/fuzz` continues from there.
-@Suite struct DecoderTests {
+@Suite(.queued) struct DecoderTests {
     /// The seeds, and interesting inputs that fuzzing found.
     private func corpus(_ target: FuzzTarget) throws -> [[UInt8]] {
         let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent(

@@ -1,12 +1,13 @@
 import Foundation
 import HoldfastJSON
 import HoldfastNode
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// Tokens for some entities only: which requests are refused, and what lists leave out.
-@Suite(.timeLimit(.minutes(2))) struct AccessLimitTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct AccessLimitTests {
     /// Runs a gateway with these tokens, by name; “all” has no limits.
     private func run(
         _ limits: [String: AccessLimits], _ body: @escaping @Sendable (_ ask: Bearers) async throws -> Void

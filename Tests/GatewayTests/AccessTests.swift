@@ -3,12 +3,13 @@ import HoldfastJSON
 import HoldfastNode
 import InMemoryLogging
 import Logging
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// What HTTP requests may do, depending on their token.
-@Suite(.timeLimit(.minutes(2))) struct AccessTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct AccessTests {
     /// Runs a gateway that requires tokens, with one for each role.
     private func run(
         _ body:

@@ -3,12 +3,13 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// An application's own routes.
-@Suite(.timeLimit(.minutes(2))) struct ApplicationRouteTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ApplicationRouteTests {
     private struct Secret: Error {}
 
     private let routes: [HTTPRoute] = [

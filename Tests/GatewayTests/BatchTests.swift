@@ -4,11 +4,12 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.timeLimit(.minutes(2))) struct BatchTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct BatchTests {
     private func item(_ id: String, _ members: String, kind: String = "counter") -> String {
         #"{"kind":"\#(kind)","id":"\#(id)",\#(members)}"#
     }

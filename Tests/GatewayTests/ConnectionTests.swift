@@ -3,12 +3,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// Requests that arrive in parts, pipelined or incomplete.
-@Suite(.timeLimit(.minutes(2))) struct ConnectionTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ConnectionTests {
     private static let path = "/v1/entities/counter/alice/increment"
     private static let head = "POST \(path) HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
     private let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "at last")) }

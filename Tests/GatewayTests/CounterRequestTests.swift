@@ -1,7 +1,8 @@
 import HoldfastJSON
+import TestSupport
 import Testing
 
-@Suite(.timeLimit(.minutes(2))) struct CounterRequestTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct CounterRequestTests {
     private static let path = "/v1/entities/counter/a"
 
     @Test func `sixty-four callers against a quota of 1,000 get 1,000 grants, with one call each`() async throws {

@@ -1,10 +1,11 @@
 import HoldfastJSON
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// Requests to entities, over real connections to a real node.
-@Suite(.timeLimit(.minutes(2))) struct EntityRequestTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct EntityRequestTests {
     private func increment(
         _ id: String, _ body: String, _ fields: [String] = [], at address: String
     ) async throws -> HTTPAnswer {
@@ -138,14 +139,4 @@ import Testing
             #expect(state.json["state"]?["balance"]?.integer == 20)
         }
     }
-}
-
-/// Repeats a request until it gets the wanted answer or the test times out.
-func eventually<Value>(_ ask: () async throws -> Value, until isWanted: (Value) -> Bool) async throws -> Value {
-    var value = try await ask()
-    for _ in 0..<2_000 where !isWanted(value) {
-        await Task.yield()
-        value = try await ask()
-    }
-    return value
 }

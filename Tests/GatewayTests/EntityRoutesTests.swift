@@ -4,12 +4,13 @@ import HoldfastEntities
 import HoldfastNode
 import ServiceLifecycle
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// Entities served by the application's own web server.
-@Suite struct EntityRoutesTests {
+@Suite(.queued) struct EntityRoutesTests {
     private static func request(_ method: HTTPRequest.Method, _ path: String, key: String? = nil) -> HTTPRequest {
         var request = HTTPRequest(method: method, scheme: "http", authority: "shop.example", path: path)
         request.headerFields[.init("Idempotency-Key")!] = key

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastEntities
 import HoldfastJSON
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
@@ -8,7 +9,7 @@ import Testing
 @testable import HoldfastNode
 
 /// Events that older code has stored, as today's program calls them.
-@Suite(.timeLimit(.minutes(2))) struct EventFormTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct EventFormTests {
     /// What was stored under "added", "paidAndSent" and "viewed".
     private struct Old: Entity {
         static let kind = "order"

@@ -3,11 +3,12 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.timeLimit(.minutes(2))) struct EventStreamTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct EventStreamTests {
     private static func request(_ id: String, _ fields: String = "", query: String = "") -> String {
         "GET /v1/entities/counter/\(id)/events\(query) HTTP/1.1\r\nHost: h\r\nAccept: text/event-stream\r\n\(fields)\r\n"
     }

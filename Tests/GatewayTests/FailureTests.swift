@@ -2,12 +2,13 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// The HTTP status for each failure of a node.
-@Suite(.timeLimit(.minutes(1))) struct FailureTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct FailureTests {
     private static let path = "/v1/entities/counter/alice/increment"
 
     private func answer(

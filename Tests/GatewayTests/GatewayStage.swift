@@ -5,6 +5,7 @@ import HoldfastProtocol
 import HoldfastShards
 import Logging
 import ServiceLifecycle
+import Testing
 
 @testable import HoldfastGateway
 
@@ -30,7 +31,7 @@ enum GatewayStage {
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await services.run() }
             do {
-                try await body(gateway, await gateway.waitUntilListening() ?? "")
+                try await body(gateway, #require(await gateway.waitUntilListening(), "the gateway does not listen"))
             } catch {
                 await services.triggerGracefulShutdown()
                 throw error

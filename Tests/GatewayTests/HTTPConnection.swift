@@ -12,7 +12,7 @@ final class HTTPConnection {
     static func with<Value>(
         _ address: String, _ body: (inout Reader, Writer) async throws -> Value
     ) async throws -> Value {
-        let port = Int(address.split(separator: ":").last!)!
+        let port = try #require(address.split(separator: ":").last.flatMap { Int($0) }, "no port in \(address)")
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).connect(
             host: "127.0.0.1", port: port
         ) { channel in

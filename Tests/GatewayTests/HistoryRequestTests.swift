@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 /// The request for events, in the form that nodes send each other.
-@Suite struct HistoryRequestTests {
+@Suite(.queued) struct HistoryRequestTests {
     private let request = Request.history(
         EntityHistory(
             kind: "counter", entity: Array("é".utf8), after: .max, from: LogIndex(7), limit: 9, consistency: .local))

@@ -2,11 +2,12 @@ import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite(.timeLimit(.minutes(2))) struct InternalCommandTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct InternalCommandTests {
     struct Door: Entity {
         static let kind = "door"
         static let commands: Commands<Self> = ["ring": Ring.self, "unbolt": Unbolt.self, "rebolt": Rebolt.self]

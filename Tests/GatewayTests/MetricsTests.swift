@@ -1,10 +1,11 @@
 import CoreMetrics
 import HoldfastJSON
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.timeLimit(.minutes(1))) struct MetricsTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct MetricsTests {
     @Test func `a scrape counts what was done, by kind and outcome`() async throws {
         let telemetry = TelemetryRegistry()
         telemetry.makeCounter(label: "orders_total", dimensions: []).increment(by: 3)

@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastNode
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// Kinds and commands may have the names of the gateway's own operations.
-@Suite(.timeLimit(.minutes(2))) struct NameTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct NameTests {
     struct Visit: Entity {
         static let kind = "visit"
         static let commands: Commands<Self> = ["events": Begin.self, "list": End.self, "state": Pause.self]

@@ -1,10 +1,11 @@
 import HoldfastNode
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.timeLimit(.minutes(2))) struct OutboxTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct OutboxTests {
     /// Gives up what it is asked for until somebody has brought paper.
     private final class Printer: Sendable {
         private let state = Mutex((hasPaper: false, printed: [String]()))

@@ -2,12 +2,13 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// Queries with parameters in the URL or in a body.
-@Suite(.timeLimit(.minutes(2))) struct QueryTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct QueryTests {
     @Test func `a query is asked by GET and by POST, and never recorded`() async throws {
         try await GatewayStage.runNode { address in
             _ = try await HTTPAnswer.to(

@@ -1,10 +1,11 @@
 import HoldfastJSON
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// Sorted lists, aggregates, states at a time and erasing many entities over HTTP.
-@Suite(.timeLimit(.minutes(2))) struct QuestionTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct QuestionTests {
     private typealias Ask = (_ method: String, _ path: String) async throws -> HTTPAnswer
 
     /// Runs a node with four counters.

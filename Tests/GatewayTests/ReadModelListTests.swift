@@ -2,12 +2,13 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
 import ServiceLifecycle
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// `GET /v1/projections`, with read models in predefined states.
-@Suite struct ReadModelListTests {
+@Suite(.queued) struct ReadModelListTests {
     private struct Models: ReadModelSet {
         var given: [ReadModelStanding]
 

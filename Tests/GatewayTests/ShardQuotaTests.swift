@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-@Suite struct ShardQuotaTests {
+@Suite(.queued) struct ShardQuotaTests {
     private final class Count: Sendable { let value = Mutex(0) }
 
     private let backend = ScriptedBackend { _ in .document([]) }

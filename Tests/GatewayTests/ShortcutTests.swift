@@ -3,12 +3,13 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
 /// What the gateway reads and writes by hand for speed, against the general code for the same job.
-@Suite struct ShortcutTests {
+@Suite(.queued) struct ShortcutTests {
     @Test func `a request's fields have the values that HTTPFields gives`() throws {
         var random = RandomGenerator(seed: 1)
         let names =

@@ -1,10 +1,11 @@
 import HTTPTypes
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-@Suite struct TargetTests {
+@Suite(.queued) struct TargetTests {
     @Test func `a Kelvin sign in a header's name does not match K`() throws {
         #expect("Idempotency-Key".withBytes(RequestFields.Name.init) == .idempotencyKey)
         #expect("Idempotency-\u{212A}ey".withBytes(RequestFields.Name.init) == nil)

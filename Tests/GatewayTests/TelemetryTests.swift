@@ -1,9 +1,10 @@
 import CoreMetrics
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-@Suite struct ExpositionTests {
+@Suite(.queued) struct ExpositionTests {
     @Test func `labels and help are escaped`() {
         var exposition = Exposition()
         exposition.family("a_total", .counter, "One\nline \\ and \"two\".")
@@ -37,7 +38,7 @@ import Testing
     }
 }
 
-@Suite struct TelemetryRegistryTests {
+@Suite(.queued) struct TelemetryRegistryTests {
     private func text(_ registry: TelemetryRegistry) -> [Substring] {
         var exposition = Exposition()
         registry.write(to: &exposition)

@@ -6,12 +6,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import InMemoryTracing
 import Synchronization
+import TestSupport
 import Testing
 import Tracing
 
 @testable import HoldfastGateway
 
-@Suite struct TraceTests {
+@Suite(.queued) struct TraceTests {
     @Test func `a command has a span for its request, and one within it for what the node did`() async throws {
         let tracer = InMemoryTracer()
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("trace-\(UUID().uuidString)").path

@@ -1,12 +1,13 @@
 import Foundation
 import Holdfast
 import HoldfastJSON
+import TestSupport
 import Testing
 
 @testable import HoldfastTesting
 
 /// What the tester reports about a kind whose stored form changes.
-@Suite struct ChangedKindTests {
+@Suite(.queued) struct ChangedKindTests {
     /// Runs `body` in a folder like that of an application's tests, with the file of stored forms above.
     private func inFolder(_ body: (_ path: String) throws -> Void) throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("schemas-\(UUID().uuidString)")

@@ -1,8 +1,9 @@
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
-@Suite struct CounterSimulationTests {
+@Suite(.queued) struct CounterSimulationTests {
     @Test func `under every simulated fault, limits hold and every counter that was added to expires`() async throws {
         let counters = Workload<Counter> { random in
             guard Int.random(in: 0..<40, using: &random) > 0 else { return Counter.SetBalance(to: 0) }

@@ -1,6 +1,7 @@
 import Foundation
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
 /// The entity of the article *Days and clocks*: 100 units a day, where a day is the customer's.
@@ -50,7 +51,7 @@ private struct Meter: Entity {
     }
 }
 
-@Suite struct DaysAndClocksTests {
+@Suite(.queued) struct DaysAndClocksTests {
     @Test func `the quota begins again at midnight in Tokyo`() throws {
         let meter = EntityTester<Meter>()
         meter.context.now = try #require(Moment(iso8601: "2026-12-31T23:59:00+09:00"))

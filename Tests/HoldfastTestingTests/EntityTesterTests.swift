@@ -1,9 +1,10 @@
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
 /// Entities that break one rule each, and what the tester reports.
-@Suite struct EntityTesterTests {
+@Suite(.queued) struct EntityTesterTests {
     private func flaw(_ body: () throws -> Void) -> EntityFlaw.Rule? {
         do { try body() } catch { return (error as? EntityFlaw)?.rule }
         return nil

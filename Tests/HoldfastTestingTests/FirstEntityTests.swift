@@ -1,5 +1,6 @@
 import Foundation
 import Holdfast
+import TestSupport
 import Testing
 
 /// The entity that the README shows, and with which the first tutorial begins.
@@ -25,7 +26,7 @@ private struct BankAccount: Entity {
     }
 }
 
-@Suite struct FirstEntityTests {
+@Suite(.queued) struct FirstEntityTests {
     @Test func `the first entity takes a deposit, and refuses an invalid amount`() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("first-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }

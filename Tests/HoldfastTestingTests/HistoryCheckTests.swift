@@ -2,12 +2,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastShards
 import HoldfastSimulator
+import TestSupport
 import Testing
 
 @testable import HoldfastTesting
 
 /// Adds every error that the check must find to records and answers.
-@Suite struct HistoryCheckTests {
+@Suite(.queued) struct HistoryCheckTests {
     private let check = HistoryCheck<Counter> { $0.balance < 100 }
 
     /// A client's call with its start and end in seconds.

@@ -5,12 +5,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastTesting
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
 
 /// Aggregates, sorted lists, states at a time, and erasing many entities, through a client.
-@Suite(.timeLimit(.minutes(2))) struct QuestionTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct QuestionTests {
     private func code(_ body: () async throws -> Any) async -> Failure.Code? {
         await #expect(throws: Failure.self) { _ = try await body() }?.code
     }

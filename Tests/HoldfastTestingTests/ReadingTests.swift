@@ -3,12 +3,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
 
 /// Lists and histories, through a client.
-@Suite(.timeLimit(.minutes(2))) struct ReadingTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ReadingTests {
     private func collect<Element>(_ sequence: some AsyncSequence<Element, any Error>) async throws -> [Element] {
         try await sequence.reduce(into: []) { $0.append($1) }
     }

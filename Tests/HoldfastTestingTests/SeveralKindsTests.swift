@@ -1,10 +1,11 @@
 import Foundation
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
 /// Kinds that send each other messages, in memory, simulated and in a cluster.
-@Suite struct SeveralKindsTests {
+@Suite(.queued) struct SeveralKindsTests {
     private func buyers(_ command: some Command<Buyer>) -> Workload<Buyer> {
         Workload(command: { _ in command }, invariant: { !$0.answers.contains("lost") })
     }
@@ -54,7 +55,7 @@ import Testing
             let taken = try history.states(of: Shelf.self).mapValues(\.taken)
             return taken.filter { $0.key != "main" || $0.value != bought }.map { "\($0), and \(bought) were bought" }
         }
-        let seeds: UInt64 = ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == nil ? 4 : 100
+        let seeds: UInt64 = isLongRun ? 100 : 4
         #expect(try await shop.simulate(seeds: 1...seeds).operations > 100)
 
         let strict = MixedWorkload(buyers(Buyer.Buy()), shelves) {

@@ -1,8 +1,9 @@
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct TestClusterTests {
     @Test func `a cluster goes on without a node that was killed, and takes it back`() async throws {
         try await TestCluster.run(kinds: [Counter.self]) { cluster in

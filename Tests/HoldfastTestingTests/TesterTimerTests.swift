@@ -1,8 +1,9 @@
 import Holdfast
 import HoldfastTesting
+import TestSupport
 import Testing
 
-@Suite struct TesterTimerTests {
+@Suite(.queued) struct TesterTimerTests {
     @Test func `the tester keeps a pending timer where a cluster would`() throws {
         let counter = EntityTester<Counter>()
         try counter.send(Counter.Add(by: 1, expiresIn: 60))

@@ -1,11 +1,12 @@
 import Foundation
 import Holdfast
+import TestSupport
 import Testing
 
 @testable import HoldfastTesting
 
 /// An application's entities in the simulator.
-@Suite struct WorkloadTests {
+@Suite(.queued) struct WorkloadTests {
     private let counters = Workload<Counter> { random in
         Counter.Increment(by: .random(in: 1...3, using: &random))
     } query: { _ in

@@ -1,10 +1,11 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
 /// Uses of `Codable` that compiler-generated code does not have: alternating between containers, classes,
 /// `superEncoder`.
-@Suite struct ContainerTests {
+@Suite(.queued) struct ContainerTests {
     typealias Key = EncodingTests.Key
     typealias Written = EncodingTests.Written
 

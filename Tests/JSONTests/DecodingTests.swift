@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
-@Suite struct DecodingTests {
+@Suite(.queued) struct DecodingTests {
     struct Increment: Codable, Equatable { var by: Int }
 
     enum Event: Codable, Equatable {

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
@@ -64,7 +65,7 @@ private enum Step: DirectJSON, Hashable {
     }
 }
 
-@Suite struct DirectJSONTests {
+@Suite(.queued) struct DirectJSONTests {
     private let texts = ["", "plain", "\"quoted\\\"", "line\nbreak\u{1}", "Grüße 🎉", "0"]
 
     @Test func `direct encoding gives the same bytes as Codable`() throws {

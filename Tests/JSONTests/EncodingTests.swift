@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
-@Suite struct EncodingTests {
+@Suite(.queued) struct EncodingTests {
     enum Key: String, CodingKey { case a, b, c, d }
 
     /// A type whose `encode(to:)` is `write`.

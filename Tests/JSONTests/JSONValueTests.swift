@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
-@Suite struct JSONValueTests {
+@Suite(.queued) struct JSONValueTests {
     @Test("A value keeps its members' order and its integers' every digit")
     func keeps() throws {
         let text = #"{"z":1,"a":[null,true,-9223372036854775808,18446744073709551615,1.5,"é"],"m":{}}"#
@@ -94,7 +95,7 @@ import Testing
     }
 }
 
-@Suite struct JSONTextTests {
+@Suite(.queued) struct JSONTextTests {
     struct Answer: Codable, Equatable {
         var state: JSONText
         var revision: UInt64

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
-@Suite struct RoundTripTests {
+@Suite(.queued) struct RoundTripTests {
     enum Event: Codable, Equatable {
         case incremented(by: Int)
         case closed

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
-@Suite struct ScannerTests {
+@Suite(.queued) struct ScannerTests {
     @Test(
         "What RFC 8259 allows is read",
         arguments: [

@@ -1,9 +1,10 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
 /// Values whose members were given as text.
-@Suite struct TextsTests {
+@Suite(.queued) struct TextsTests {
     private struct Wanted: Codable, Hashable {
         enum Colour: String, Codable { case red }
         enum Size: Int, Codable { case small = 1 }

@@ -1,9 +1,10 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
 /// Damaged text must not trap the scanner or a decoder, nor be read as another value.
-@Suite struct TruncationTests {
+@Suite(.queued) struct TruncationTests {
     static let document = #"""
         {"null":null,"yes":true,"no":false,"integer":-120,"number":-1.25e-10,"text":"a\"\\\u00e9\ud83d\ude00é😀",
          "array":[1,[],[{}],"x"],"object":{"k":{"deep":[null]}},"":0}

@@ -1,9 +1,10 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJSON
 
 /// Types that must not lose unknown members.
-@Suite struct WholeTests {
+@Suite(.queued) struct WholeTests {
     private struct Address: Codable, Sendable { var street: String; var city: String? }
     private struct Empty: Codable, Sendable {}
     private struct Parcel: Codable, Sendable {

@@ -2,11 +2,12 @@ import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
-@Suite struct CheckpointTests {
+@Suite(.queued) struct CheckpointTests {
     private func state(_ value: Int, _ revision: UInt64, unapplied: String? = nil) -> StoredState {
         StoredState(
             revision: revision, state: Array(#"{"balance":\#(value)}"#.utf8),

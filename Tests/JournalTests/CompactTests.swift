@@ -2,11 +2,12 @@ import CHoldfastSQLite
 import Foundation
 import HoldfastEngine
 import HoldfastRaft
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
-@Suite struct CompactTests {
+@Suite(.queued) struct CompactTests {
     /// SQLite as Apple builds it: a WAL stays when its last connection closes, unless that one says otherwise.
     private static let lasting: String = {
         let name = "lasting-wal"

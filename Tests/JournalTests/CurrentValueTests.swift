@@ -2,12 +2,13 @@ import Foundation
 import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// What docs/reference/journal-format.md says about the age of `entity_states`.
-@Suite struct CurrentValueTests {
+@Suite(.queued) struct CurrentValueTests {
     @Test func `entity_states says how old a row is, and the page's SQL adds the events since`() throws {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../..")
         let page = try String(

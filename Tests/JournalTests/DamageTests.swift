@@ -3,12 +3,13 @@ import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Damage is found and reported, and never repaired silently (hazard silent-corruption).
-@Suite struct DamageTests {
+@Suite(.queued) struct DamageTests {
     /// Written once for all tests.
     private static let sound = Result {
         let folder = Folder()

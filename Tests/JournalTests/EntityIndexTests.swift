@@ -7,12 +7,13 @@ import HoldfastRaft
 import HoldfastShards
 import Logging
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The index by entity, and the view `entity_events`.
-@Suite struct EntityIndexTests {
+@Suite(.queued) struct EntityIndexTests {
     @Test(arguments: 1...(isLongRun ? 12 : 3))
     func `the view has the rows of events under random operations and kills`(seed: UInt64) throws {
         var generator = RandomGenerator(seed: seed)

@@ -1,12 +1,13 @@
 import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Finds one entity's events without reading those of others.
-@Suite struct EntityLookupTests {
+@Suite(.queued) struct EntityLookupTests {
     /// A journal with entries of 50 entities, some of them listed in segments.
     private func filled(_ folder: Folder) throws -> JournalFile {
         var options = JournalOptions()

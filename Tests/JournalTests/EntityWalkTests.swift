@@ -2,12 +2,13 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastProtocol
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// An owner's part of an aggregate or a sorted list.
-@Suite struct EntityWalkTests {
+@Suite(.queued) struct EntityWalkTests {
     private func row(_ id: String, _ value: String, isQuarantined: Bool = false) -> EntityRow {
         EntityRow(
             entity: Array(id.utf8),

@@ -2,13 +2,14 @@ import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Makes every call to the disk fail, once or permanently, during every operation (hazards flush-error,
 /// kill-in-maintenance).
-@Suite struct FaultTests {
+@Suite(.queued) struct FaultTests {
     @Test func `every batch is written and synced before the answer, in that order, and once`() throws {
         let (folder, disk) = (Folder(), FaultyDisk())
         let file = try JournalFile.withGroup(folder, disk.options)

@@ -3,13 +3,14 @@ import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Flips single bits in the files of a killed node. Each flip must be detected or have no effect (hazard
 /// silent-corruption).
-@Suite struct FlippedBitTests {
+@Suite(.queued) struct FlippedBitTests {
     /// Flips per file; `HOLDFAST_BIT_FLIPS` in the environment for more.
     static let flips =
         ProcessInfo.processInfo.environment["HOLDFAST_BIT_FLIPS"].flatMap { Int($0) } ?? (isLongRun ? 300 : 60)
@@ -50,7 +51,7 @@ import Testing
         let disk = FaultyDisk()
         disk.copy(prepared)
         let sound = try JournalSnapshot(folder, disk)
-        var generator = RandomGenerator(seed: 5)
+        var generator = RandomGenerator(seed: firstSeed + 4)
         var found = 0
         for _ in 0..<Self.flips {
             let offset = Int.random(in: 0..<bytes.count, using: &generator)
@@ -118,7 +119,7 @@ import Testing
         let frames = header.extent().committed
         let note = noted.map { WALNote(salt: header.salt, frames: $0) }
         #expect(WALNote.problem(wal: path, note, prepared) == nil)
-        var generator = RandomGenerator(seed: 11)
+        var generator = RandomGenerator(seed: firstSeed + 10)
         let disk = FaultyDisk()
         disk.copy(prepared)
         // The last three transactions have a few frames each. Damage in any earlier frame must be found.

@@ -4,13 +4,14 @@ import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
 import Logging
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The files of an open journal are deleted, moved, replaced or shortened. Nothing may be reported durable afterwards
 /// (hazard ground-moves).
-@Suite struct FolderWatchTests {
+@Suite(.queued) struct FolderWatchTests {
     /// Changes to a folder in use.
     enum Change: String, CaseIterable {
         case folderDeleted, folderMoved, folderReplaced, databaseDeleted, walDeleted, indexDeleted, lockDeleted

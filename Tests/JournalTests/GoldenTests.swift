@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
@@ -10,7 +11,7 @@ import Testing
 /// Files written by released versions. Later versions must read them, and this version must write the same rows.
 ///
 /// A golden file is created once, with `HOLDFAST_WRITE_GOLDEN` set to its version, and never changed.
-@Suite struct GoldenTests {
+@Suite(.queued) struct GoldenTests {
     private static func golden(_ version: Int) -> URL {
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent(
             "Golden/journal-v\(version).db")

@@ -1,12 +1,13 @@
 import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Reading a history from a position does not read what comes before it.
-@Suite struct HistoryPageTests {
+@Suite(.queued) struct HistoryPageTests {
     @Test func `every page of random histories matches a scan from the beginning`() throws {
         for seed in UInt64(1)...4 {
             var generator = RandomGenerator(seed: seed)

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
-@Suite struct JSONArrayTests {
+@Suite(.queued) struct JSONArrayTests {
     private func split(_ text: String) -> [String] {
         JSONArray.elements(Array(text.utf8)).map { String(decoding: $0, as: UTF8.self) }
     }

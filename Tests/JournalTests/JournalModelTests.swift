@@ -1,12 +1,13 @@
 import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Compares a journal with a model in memory, under random batches, restarts, kills and reads.
-@Suite struct JournalModelTests {
+@Suite(.queued) struct JournalModelTests {
     @Test(arguments: 1...(isLongRun ? 10 : 2))
     func `the journal agrees with its model under random operations`(seed: UInt64) throws {
         var run = ModelRun(seed: seed)

@@ -1,11 +1,12 @@
 import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
-@Suite struct JournalRowTests {
+@Suite(.queued) struct JournalRowTests {
     static let requests: [RequestID?] = [
         nil, .key(Array("order-7".utf8)), .key([]),
         .session(SessionRequest(client: .max, opened: -5, number: 1 << 63, acknowledgedBelow: 3)),

@@ -5,12 +5,13 @@ import HoldfastRaft
 import HoldfastShards
 import Logging
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The journal's threads, and the order and time of its answers.
-@Suite struct JournalTests {
+@Suite(.queued) struct JournalTests {
     private let folder = Folder()
 
     private func open(_ options: JournalOptions = JournalOptions(), lines: Lines? = nil) throws -> (Journal, Recovery) {

@@ -4,12 +4,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The tables `key_answers` and `key_hashes`.
-@Suite final class KeyAnswerTests {
+@Suite(.queued) final class KeyAnswerTests {
     private let folder = Folder()
     private var file: JournalFile
     private var log = LogMaker(last: LogPoint(index: LogIndex(100_000), term: Term(1), checksum: 0))

@@ -4,12 +4,13 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// What a new program would do with existing data: the check before a rollout.
-@Suite(.serialized) struct KindReviewTests {
+@Suite(.queued) struct KindReviewTests {
     /// Reads the counter's events, but counts tens.
     private struct Tens: Entity {
         static let kind = "counter"

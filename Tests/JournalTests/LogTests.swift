@@ -2,12 +2,13 @@ import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Appending to logs, truncating and recovering them.
-@Suite struct LogTests {
+@Suite(.queued) struct LogTests {
     static let small: JournalOptions = {
         var options = JournalOptions()
         options.rowsPerFlush = 8

@@ -1,12 +1,13 @@
 import Foundation
 import HoldfastEngine
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The WAL of a killed node is gone: somebody has removed it, or `sqlite3` has copied it into the database.
-@Suite struct MissingWALTests {
+@Suite(.queued) struct MissingWALTests {
     enum Change: CaseIterable { case start, entry, term, vote, truncation, retirement }
 
     private let folder = Folder()

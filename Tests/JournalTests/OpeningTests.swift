@@ -2,12 +2,13 @@ import CHoldfastSQLite
 import Foundation
 import HoldfastEngine
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Creating and opening journals, and refusing files without changing them.
-@Suite struct OpeningTests {
+@Suite(.queued) struct OpeningTests {
     @Test func `a new folder gets a private file with a UUID and start counter 1`() throws {
         let folder = Folder()
         let (file, recovery) = try JournalFile.opened(folder)

@@ -1,10 +1,11 @@
 import HoldfastEngine
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
-@Suite struct PositionCodecTests {
+@Suite(.queued) struct PositionCodecTests {
     private func decode(_ bytes: [UInt8], _ count: Int) -> [Int64]? {
         bytes.withUnsafeBytes { PositionCodec.decode($0, count: count) }
     }

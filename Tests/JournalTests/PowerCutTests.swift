@@ -1,26 +1,27 @@
 import Foundation
 import HoldfastEngine
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Cuts the power at any call: writes that were not synced are lost, torn or reordered (hazard durable-first).
-@Suite struct PowerCutTests {
+@Suite(.queued) struct PowerCutTests {
     /// The number of power cuts; `HOLDFAST_POWER_CUTS=10000` in the environment for a long run.
     static let cuts = ProcessInfo.processInfo.environment["HOLDFAST_POWER_CUTS"].flatMap { Int($0) } ?? 150 * runs
     static let runs = isLongRun ? 8 : 2
 
     @Test(arguments: 1...runs)
     func `what was acknowledged survives power cuts, kills and failed syncs, one after the other`(run: Int) throws {
-        var life = Lives(seed: UInt64(run) &* 7_919)
+        var life = Lives(seed: (firstSeed - 1 + UInt64(run)) &* 7_919)
         while life.cuts < Self.cuts / Self.runs { try life.next() }
         #expect(life.counts.filter { $0.value == 0 }.isEmpty, "seed \(life.seed): \(life.counts)")
     }
 
     @Test(arguments: 1...runs)
     func `a power cut within a sliced checkpoint or a copy of the WAL leaves one whole checkpoint`(run: Int) throws {
-        var lives = SlicingLives(seed: UInt64(run) &* 104_729)
+        var lives = SlicingLives(seed: (firstSeed - 1 + UInt64(run)) &* 104_729)
         for _ in 0..<Self.cuts / Self.runs { try lives.next() }
         #expect(lives.cutsDuring == Set(SlicingLives.Activity.allCases), "seed \(lives.seed)")
     }

@@ -1,12 +1,13 @@
 import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastRaft
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// What a trimmed log keeps, and what it frees.
-@Suite struct RetainedEntriesTests {
+@Suite(.queued) struct RetainedEntriesTests {
     private let folder = Folder()
 
     private func stage(_ entries: [Entry], _ range: Range<Int>) -> WriteBatch {

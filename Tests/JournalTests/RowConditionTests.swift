@@ -1,9 +1,10 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Clients' expressions can read one row and nothing else.
-@Suite struct RowConditionTests {
+@Suite(.queued) struct RowConditionTests {
     private func holds(_ expression: String, state: String? = #"{"balance":5,"items":["a","b"],"name":"x"}"#) throws
         -> Bool
     {

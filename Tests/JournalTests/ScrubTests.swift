@@ -5,6 +5,7 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
@@ -22,7 +23,7 @@ extension ShardCheckpoint {
 }
 
 /// Nothing of an erased entity remains in the file.
-@Suite struct ScrubTests {
+@Suite(.queued) struct ScrubTests {
     private static let pepper = UniqueID(high: 5, low: 6)
 
     private func scrub(_ entity: String, knowsName: Bool, entries: [UInt64], at index: UInt64) -> Scrub {

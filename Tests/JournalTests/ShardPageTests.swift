@@ -3,13 +3,14 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 @testable import HoldfastShards
 
 /// Lists and feeds of a whole shard.
-@Suite struct ShardPageTests {
+@Suite(.queued) struct ShardPageTests {
     private func row(_ id: String, _ revision: UInt64, _ balance: Int, unapplied: String? = nil) -> EntityRow {
         EntityRow(
             entity: Array(id.utf8),

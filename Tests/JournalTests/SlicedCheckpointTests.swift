@@ -5,6 +5,7 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
@@ -79,7 +80,7 @@ struct CheckpointHistory {
 }
 
 /// Whatever a slice leaves in the file, readers and restarts find one whole checkpoint.
-@Suite struct SlicedCheckpointTests {
+@Suite(.queued) struct SlicedCheckpointTests {
     private let folder = Folder()
     private let old = (0..<60).map { "e\($0)" }
     private let new = (30..<130).reversed().map { "e\($0)" }

@@ -3,12 +3,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The states that views show must follow from the events.
-@Suite struct StateReplayTests {
+@Suite(.queued) struct StateReplayTests {
     private let kinds = [KindRuntime(Counter.self)]
 
     /// Writes a closed journal: Alice with five events of 10, Bob with three, and a checkpoint after them with the

@@ -8,9 +8,6 @@ import Testing
 
 @testable import HoldfastJournal
 
-/// Whether seeded tests run with their full counts.
-let isLongRun = ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1"
-
 /// A folder that is deleted after the test.
 final class Folder {
     let path: String
@@ -134,14 +131,5 @@ func journalError(_ body: () throws -> Void) -> JournalError? {
         return nil
     } catch {
         return error as? JournalError
-    }
-}
-
-/// Waits for another thread's work. The limit only ends a test that would hang.
-func wait(_ what: String, until isTrue: () throws -> Bool) async throws {
-    let end = ContinuousClock.now + .seconds(20)
-    while try !isTrue() {
-        try #require(ContinuousClock.now < end, "waited in vain: \(what)")
-        await Task.yield()
     }
 }

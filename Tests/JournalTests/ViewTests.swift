@@ -4,12 +4,13 @@ import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// What the views show in `sqlite3`.
-@Suite struct ViewTests {
+@Suite(.queued) struct ViewTests {
     private func journal(_ folder: Folder) throws -> JournalFile {
         let (file, _) = try JournalFile.opened(folder)
         try file.write(
@@ -229,7 +230,7 @@ import Testing
 }
 
 /// How a journal gets the views of `views.sql`.
-@Suite struct ViewUpdateTests {
+@Suite(.queued) struct ViewUpdateTests {
     private let folder = Folder()
     private let views = "SELECT sql FROM sqlite_schema WHERE type = 'view' ORDER BY name"
     /// The views of another release, in which all but one have another column.

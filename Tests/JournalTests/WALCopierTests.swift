@@ -1,11 +1,12 @@
 import HoldfastEngine
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The WAL is copied beside the writer. The tests run the copier themselves, between commits.
-@Suite final class WALCopierTests {
+@Suite(.queued) final class WALCopierTests {
     private let (folder, disk) = (Folder(), FaultyDisk())
     private let file: JournalFile
     private let copier: WALCopier

@@ -1,6 +1,7 @@
 import HoldfastEngine
 import HoldfastPrimitives
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
@@ -17,7 +18,7 @@ extension ShardCheckpoint {
 }
 
 /// The table of messages, timers and effects.
-@Suite struct WorkRowTests {
+@Suite(.queued) struct WorkRowTests {
     private let folder = Folder()
 
     init() throws {

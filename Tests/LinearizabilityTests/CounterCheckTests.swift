@@ -1,8 +1,9 @@
 import HoldfastLinearizability
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite struct CounterCheckTests {
+@Suite(.queued) struct CounterCheckTests {
     let check = CounterCheck()
 
     /// An increment by `by`, or a read if that is nil, with its start, end and answer (nil if unknown).

@@ -1,9 +1,10 @@
 import HoldfastLinearizability
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 /// Compares the fast check with the general search, on small random histories.
-@Suite struct CrossCheckTests {
+@Suite(.queued) struct CrossCheckTests {
     private enum Judgement: Hashable { case right, wrong, open }
 
     private func judgement(_ result: CheckResult) -> Judgement {

@@ -1,8 +1,9 @@
 import HoldfastLinearizability
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite struct HistoryFormatTests {
+@Suite(.queued) struct HistoryFormatTests {
     @Test func `a history reads back as it was written`() throws {
         var maker = HistoryMaker(seed: 1)
         maker.unknownPercent = 30

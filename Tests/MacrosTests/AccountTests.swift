@@ -2,9 +2,10 @@ import HoldfastEntities
 import HoldfastMacros
 import HoldfastNode
 import HoldfastTesting
+import TestSupport
 import Testing
 
-@Suite struct AccountTests {
+@Suite(.queued) struct AccountTests {
     @Test func `an account is never overdrawn`() throws {
         let account = EntityTester<Account>()
         #expect(try account.send(Account.Deposit(cents: 500)) == 500)

@@ -3,6 +3,7 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastMacros
 import HoldfastTesting
+import TestSupport
 import Testing
 
 private enum Size: String, Codable { case small, large }
@@ -78,7 +79,7 @@ private enum Size: String, Codable { case small, large }
     @Query var total: Int64 { balance }
 }
 
-@Suite struct CodingTests {
+@Suite(.queued) struct CodingTests {
     private let parcels = ["", "plain", "\"quoted\"\n", "Grüße 🎉"].flatMap { text in
         [0, -1, Int.max, Int.min].map { number in
             Parcel(

@@ -3,6 +3,7 @@ import HoldfastNode
 import HoldfastPrimitives
 internal import HoldfastTesting
 import Synchronization
+import TestSupport
 import Testing
 
 /// Charges an account, then sends a receipt.
@@ -36,7 +37,7 @@ import Testing
     @OwnCommand func note(text: String) -> Decision<Event, Done> { Decision(.noted(text)) }
 }
 
-@Suite(.timeLimit(.minutes(2))) struct FlowTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct FlowTests {
     @Test func `follow-ups see the answers, a handler uses the cluster, and the caller waits for the end`() async throws
     {
         var effects = EffectHandlers()

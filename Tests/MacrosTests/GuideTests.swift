@@ -2,10 +2,11 @@ import Foundation
 import HoldfastJSON
 import HoldfastNode
 import HoldfastTesting
+import TestSupport
 import Testing
 
 /// Runs code that the README and the guides show.
-@Suite(.timeLimit(.minutes(1))) struct GuideTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct GuideTests {
     private struct Enough: Error {}
 
     private struct Basket: Entity {

@@ -1,6 +1,7 @@
 public import HoldfastEntities
 public import HoldfastMacros
 internal import HoldfastTesting
+import TestSupport
 import Testing
 internal import Venue
 
@@ -25,7 +26,7 @@ public enum Season {
     }
 }
 
-@Suite struct TellTests {
+@Suite(.queued) struct TellTests {
     @Test func `an entity tells entities of another file and module, handwritten ones, and its own kind`() throws {
         let (agent, concert) = (EntityTester<Agent>(), EntityTester<Season.Concert>())
         let account = try EntityTester<Account>(after: [.deposited(cents: 7)])

@@ -6,10 +6,11 @@ import HoldfastEntities
 import HoldfastNode
 import HoldfastProtocol
 import HoldfastTransport
+import TestSupport
 import Testing
 
 /// The addresses that a node listens on and tells others, and how nodes find it again.
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct AddressTests {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
 

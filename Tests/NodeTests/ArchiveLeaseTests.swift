@@ -6,10 +6,11 @@ import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 /// Nodes with `retain`, and an archiver that only reports positions.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct ArchiveLeaseTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID())").path
 

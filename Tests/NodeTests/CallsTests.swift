@@ -3,13 +3,14 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
 @testable import HoldfastNode
 
 /// A client's calls on an event loop.
-@Suite struct CallsTests {
+@Suite(.queued) struct CallsTests {
     private final class Carrier: CallCarrier {
         func group(of request: Request) -> GroupID? { nil }
         func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool { true }

@@ -4,6 +4,7 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
@@ -11,7 +12,7 @@ import Testing
 @testable import HoldfastNode
 
 /// How `changes()` reads batches, and which positions it returns.
-@Suite(.timeLimit(.minutes(2))) struct ChangesTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ChangesTests {
     /// The shard, entry and revision of a change.
     private struct Seen: Hashable {
         var shard: Int

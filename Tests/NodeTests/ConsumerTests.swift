@@ -3,6 +3,7 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
@@ -10,7 +11,7 @@ import Testing
 @testable import HoldfastNode
 
 /// The cluster's record of a consumer, tested without a cluster.
-@Suite struct ConsumerRecordTests {
+@Suite(.queued) struct ConsumerRecordTests {
     private func position(_ places: [UInt64?], history: UInt64 = 7) -> FeedPosition {
         var position = FeedPosition(history: history, shards: places.count)
         position.cursors = places.map { $0.map { LogCursor(index: LogIndex($0), term: Term(1)) } }
@@ -72,7 +73,7 @@ import Testing
 }
 
 /// Readers that share a name, with simulated clocks. They join, hang, crash and lose answers.
-@Suite struct SharedConsumerTests {
+@Suite(.queued) struct SharedConsumerTests {
     /// A reader that returns what its share allows.
     private struct Reader {
         var part: ReaderShare
@@ -254,7 +255,7 @@ private final class Seen: Sendable {
 }
 
 /// Consumers of a node in this process.
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ConsumerTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ConsumerTests {
     private func run(_ body: (Node, EntityCollection<Counter>) async throws -> Void) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -2,13 +2,14 @@ import HoldfastPrimitives
 import NIOCore
 import NIOEmbedded
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastEngine
 @testable import HoldfastNode
 
 /// What a node makes of what handlers do. Time is passed in.
-@Suite struct EffectAttemptTests {
+@Suite(.queued) struct EffectAttemptTests {
     private struct Broken: Error, CustomStringConvertible { let description = "the printer is on fire" }
 
     /// What is reported of an attempt, in order.

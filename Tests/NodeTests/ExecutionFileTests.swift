@@ -1,11 +1,12 @@
 import Foundation
 import HoldfastEngine
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
 
-@Suite struct ExecutionFileTests {
+@Suite(.queued) struct ExecutionFileTests {
     private let session = RequestID.session(SessionRequest(client: .max, opened: -5, number: 7, acknowledgedBelow: 3))
 
     private func folder() throws -> String {

@@ -1,11 +1,12 @@
 import Foundation
 import HoldfastEngine
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
 
-@Suite struct ForkedTrialTests {
+@Suite(.queued) struct ForkedTrialTests {
     private func dryRun(_ count: Int, _ limits: ForkedTrial.Limits = .init(), _ body: @escaping (Int) -> Void) async
         -> TrialEnd
     {

@@ -4,10 +4,11 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastSchemas
 import HoldfastShards
+import TestSupport
 import Testing
 
 /// Foundation's types in JSON: reading their text gives the same value, and text from earlier versions stays readable.
-@Suite struct FoundationTextTests {
+@Suite(.queued) struct FoundationTextTests {
     private func text<Value: Encodable>(_ value: Value, as form: JSON.Form = .text) throws -> String {
         String(decoding: try JSON.encode(value, as: form), as: UTF8.self)
     }

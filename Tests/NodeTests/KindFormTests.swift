@@ -8,10 +8,11 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastSchemas
 import HoldfastShards
+import TestSupport
 import Testing
 
 /// Programs that differ in the form of a kind under one version number.
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct KindFormTests {
     private struct Basket: Entity {
         static let kind = "basket"

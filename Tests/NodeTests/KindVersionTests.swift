@@ -6,10 +6,11 @@ import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 /// An unfinished rollout: two nodes run the first version of a kind's code, one runs the second.
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct KindVersionTests {
     private protocol Code {
         static var version: UInt32 { get }

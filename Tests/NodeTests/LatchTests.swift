@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
 
-@Suite struct LatchTests {
+@Suite(.queued) struct LatchTests {
     @Test func `early and late waiters get the first result`() async throws {
         let latch = Latch()
         async let early: Void = latch.wait()

@@ -2,10 +2,11 @@ import Foundation
 import Holdfast
 import HoldfastEntities
 import HoldfastNode
+import TestSupport
 import Testing
 
 /// Complete nodes in this process, on loopback, with journals on disk.
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct LocalClusterTests {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
 
@@ -104,7 +105,7 @@ struct LocalClusterTests {
 }
 
 /// Kinds whose names would be ambiguous in a URL or on a command line.
-@Suite struct KindNamesTests {
+@Suite(.queued) struct KindNamesTests {
     private struct Twice: Entity {
         static let kind = "twice"
         static let commands: Commands<Self> = ["total": Add.self]

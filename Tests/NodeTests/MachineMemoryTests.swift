@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
 
-@Suite struct MachineMemoryTests {
+@Suite(.queued) struct MachineMemoryTests {
     private func bytes(_ groups: String?, _ limits: [String: String]) -> Int {
         MachineMemory.bytes(physical: 1_000) { path in
             path == "/proc/self/cgroup" ? groups : limits.first { "/sys/fs/cgroup/" + $0.key == path }?.value

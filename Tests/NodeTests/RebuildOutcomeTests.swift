@@ -3,9 +3,10 @@ import Holdfast
 import HoldfastEntities
 import HoldfastNode
 import HoldfastProtocol
+import TestSupport
 import Testing
 
-@Suite(.timeLimit(.minutes(1))) struct RebuildOutcomeTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct RebuildOutcomeTests {
     /// Loses the answers to rebuilds.
     private struct Lossy: ClusterAccess {
         let node: Node

@@ -5,12 +5,13 @@ import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Nodes that keep only a part of their log, and a replica that must start from a checkpoint.
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct RetentionTests {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
 

@@ -1,11 +1,12 @@
 import Holdfast
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEntities
 
 /// When cron expressions are due, with this machine's time zone rules.
-@Suite struct ScheduleTests {
+@Suite(.queued) struct ScheduleTests {
     /// The first times after `start` at which an expression is due.
     private func occasions(_ cron: String, _ zone: String, after start: String, _ count: Int) throws -> [String] {
         var now = Moment(milliseconds: try #require(CalendarTime(start)).seconds * 1_000)

@@ -6,6 +6,7 @@ import HoldfastProtocol
 import HoldfastShards
 import InMemoryLogging
 import Logging
+import TestSupport
 import Testing
 
 /// Sets deprecated properties without the compiler's warning.
@@ -17,7 +18,7 @@ private protocol Remembering {
 extension ShardSettings: Remembering {}
 
 /// What programs set about the memory of requests.
-@Suite struct ShardSettingTests {
+@Suite(.queued) struct ShardSettingTests {
     private func settings(keysMin: Int = 100_000, sessionsMax: Int = 10_000) -> ShardSettings {
         var settings: any Remembering = ShardSettings()
         (settings.keysRememberedMin, settings.sessionsMax) = (keysMin, sessionsMax)

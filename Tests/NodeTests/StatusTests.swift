@@ -5,11 +5,12 @@ import HoldfastEngine
 import HoldfastJournal
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
 
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.queued, .timeLimit(.minutes(1)))
 struct StatusTests {
     @Test func `shards that have lost their majority are shown without an owner`() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path

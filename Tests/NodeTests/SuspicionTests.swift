@@ -7,13 +7,13 @@ import HoldfastTransport
 import Logging
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
 
 /// A client avoids a node that has not answered.
-@Suite(.timeLimit(.minutes(1))) struct SuspicionTests {
-    /// Waits for `ClusterLoop.suspicionMax`.
+@Suite(.queued, .timeLimit(.minutes(1))) struct SuspicionTests {
     @Test func `a client returns to an owner that has once left a request unanswered`() async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let nodes = try await loop.submit { NIOLoopBound((1...2).map { FakeNode($0, on: loop) }, eventLoop: loop) }
@@ -41,7 +41,9 @@ import Testing
             return try await cluster.perform(.shard(question), timeout: .seconds(30)).body()
         }
         #expect(try await answerer() == [2])
-        while try await answerer() != [1] { try await Task.sleep(for: .milliseconds(200)) }
+        #expect(try await answerer() == [2])
+        try await cluster.core.eventLoop.submit { cluster.core.value.suspicionMax = .zero }.get()
+        try await wait("an answer of the owner") { try await answerer() == [1] }
         await cluster.close()
         for position in 0..<2 { try await loop.flatSubmit { nodes.value[position].transport.close() }.get() }
     }

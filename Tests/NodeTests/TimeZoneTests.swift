@@ -1,12 +1,13 @@
 import Foundation
 import HoldfastNode
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
 @testable import HoldfastEntities
 
 /// Where the rules of time zones come from, and how their files are read.
-@Suite final class TimeZoneTests {
+@Suite(.queued) final class TimeZoneTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("zones-\(UUID().uuidString)")
 
     deinit { try? FileManager.default.removeItem(at: folder) }

@@ -1,7 +1,8 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite struct TraceparentTests {
+@Suite(.queued) struct TraceparentTests {
     private static let ids = "000000000000000100000000000000ab-00000000000000cd"
 
     @Test(arguments: [("00", "ff", "03"), ("00", "02", "02"), ("00", "fc", "00"), ("cc", "ff-future", "01")])

@@ -1,12 +1,13 @@
 import Foundation
 import HoldfastEngine
 import Logging
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
 
 /// The watchdog ends its process, so the tests run it in a copy of this one, with one working and one blocked thread.
-@Suite struct WatchdogTests {
+@Suite(.queued) struct WatchdogTests {
     private func folder() throws -> String {
         let path = NSTemporaryDirectory() + "/holdfast-watchdog-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
@@ -20,24 +21,16 @@ import Testing
         Watchdog(limits: limits, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
     }
 
-    private func waitUntil(_ condition: () -> Bool) -> Bool {
-        for _ in 0..<400 {
-            if condition() { return true }
-            usleep(50_000)
-        }
-        return condition()
-    }
-
     @Test func `the watchdog detects a stalled loop, and not a running one`() throws {
         let watchdog = watchdog()
         watchdog.start(nil)
         #expect(!watchdog.isStill)
-        #expect(waitUntil { watchdog.isStill })
+        block("a stall") { watchdog.isStill }
         // If no application code runs on the loop, the process is left alone.
-        #expect(
-            waitUntil {
-                watchdog.beat(); return !watchdog.isStill
-            })
+        block("the end of the stall") {
+            watchdog.beat()
+            return !watchdog.isStill
+        }
         watchdog.stop()
     }
 
@@ -49,7 +42,7 @@ import Testing
         recorder.end(wasExecuted: true)
         let watchdog = watchdog()
         watchdog.start(recorder)
-        #expect(waitUntil { watchdog.isStill })
+        block("a stall") { watchdog.isStill }
         // Longer than the limits for application code, but this process is still running.
         let begun = ContinuousClock().now
         while ContinuousClock().now - begun < .seconds(2) { getpid() }

@@ -2,10 +2,11 @@ import Foundation
 import HoldfastEntities
 import HoldfastNode
 import HoldfastOperations
+import TestSupport
 import Testing
 
 /// Backups made by a program, without the command line.
-@Suite(.serialized, .timeLimit(.minutes(1))) struct BackupsTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct BackupsTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 

@@ -1,12 +1,13 @@
 import Foundation
 import HoldfastEntities
 import HoldfastNode
+import TestSupport
 import Testing
 
 @testable import HoldfastOperations
 
 /// What `journal verify --connect` reports if replicas have equal logs but different states.
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct ClusterVerificationTests {
     private protocol Code { static var factor: Int { get } }
     private enum Sound: Code { static let factor = 1 }

@@ -4,12 +4,13 @@ import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastOperations
 
 /// An erasure overwrites old entries, so it also changes the moments before it.
-@Suite(.serialized, .timeLimit(.minutes(1))) struct ErasureDuringCopyTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct ErasureDuringCopyTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 
@@ -60,7 +61,7 @@ import Testing
             cluster, into: "\(folder)/backup", within: .seconds(10),
             released: {
                 erasure = erasure ?? Task { try await counter.erase() }
-                while (try? times("counter", "c"))?.isEmpty != true { Thread.sleep(forTimeInterval: 0.02) }
+                block("the overwriting") { (try? times("counter", "c"))?.isEmpty == true }
             }, copying: { _, _ in })
         await cluster.close()
         await node.stop()

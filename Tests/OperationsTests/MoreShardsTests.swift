@@ -8,12 +8,13 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastOperations
 
 /// Restores that multiply the shards of a kind.
-@Suite(.serialized, .timeLimit(.minutes(3))) final class MoreShardsTests: Sendable {
+@Suite(.queued, .timeLimit(.minutes(3))) final class MoreShardsTests: Sendable {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
     /// The keys under which the effects of each payer have run.
@@ -103,10 +104,6 @@ import Testing
             counters: try await node.entities(Counter.self, shards: 2))
     }
 
-    private func until(_ condition: () async throws -> Bool) async throws {
-        while try await !condition() { try await Task.sleep(for: .milliseconds(10)) }
-    }
-
     private func reading<Value>(_ path: String, _ body: (JournalReader) throws -> Value) throws -> Value {
         let reader = try JournalReader(file: "\(folder)/\(path)")
         defer { reader.close() }
@@ -143,7 +140,7 @@ import Testing
             try reading("\(name)/journal.db") { try $0.shards() }.filter { $0.group != .directory }
         }
         let before = try shards()
-        try await until {
+        try await wait("trimming") {
             for number in 0..<16 {
                 try await running.payers["filler-\(number)"].send(Payer.Open())
                 try await running.counters["filler-\(number)"].send(Counter.Increment(by: 1))
@@ -160,7 +157,9 @@ import Testing
             for name in part {
                 entries[name] = try await running.payers[name].send(Payer.Pay(name: name), requestID: "first").index
             }
-            try await until { try await running.questions().work(isParkedOnly: true).count == 2 * entries.count }
+            try await wait("parked messages") {
+                try await running.questions().work(isParkedOnly: true).count == 2 * entries.count
+            }
         }
         return entries
     }
@@ -168,7 +167,7 @@ import Testing
     private func complete(_ running: Running) async throws {
         for name in names { try await running.payers[name].send(Payer.Open()) }
         _ = try await running.questions().retryWork()
-        try await until { try await running.questions().work(.outbox).isEmpty }
+        try await wait("an empty outbox") { try await running.questions().work(.outbox).isEmpty }
     }
 
     /// With their numbers and times.
@@ -216,7 +215,7 @@ import Testing
             try await new.payers[name].send(Payer.Pay(name: name))
         }
         // No receiver takes a new message for one that it knows.
-        try await until { try await new.questions().work(.outbox).isEmpty }
+        try await wait("an empty outbox") { try await new.questions().work(.outbox).isEmpty }
         for name in names {
             #expect(try await new.till(name) == 2)
             #expect(try await new.payers[name].state().state.confirmed == 2)
@@ -345,7 +344,7 @@ import Testing
         let old = try await start("old", isTrimmed: isTrimmed)
         for name in names { try await old.payers[name].send(Payer.Open()) }
         for name in names { try await old.payers[name].send(Payer.Pay(name: name), requestID: "key-of-\(name)") }
-        try await until { try await old.questions().work(.outbox).isEmpty }
+        try await wait("an empty outbox") { try await old.questions().work(.outbox).isEmpty }
         if isTrimmed { try await trim(old, "old") }
         try await backUp(old, to: "backup")
         await old.node.stop()
@@ -354,7 +353,9 @@ import Testing
         let (kept, erased) = (names[0], names.dropFirst())
         for name in erased { try await new.payers[name].erase() }
         let list = try await new.node.erasures()
-        try await until { try !erased.contains { try isNamed($0, in: "new") } && isNamed(kept, in: "new") }
+        try await wait("the erasures") {
+            try !erased.contains { try isNamed($0, in: "new") } && isNamed(kept, in: "new")
+        }
         await new.node.stop()
 
         for (name, shards) in [("two", [:]), ("six", ["payer": 6]), ("with-states", ["payer": 4])] {

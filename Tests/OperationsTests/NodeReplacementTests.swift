@@ -5,9 +5,10 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.queued, .timeLimit(.minutes(2)))
 struct NodeReplacementTests {
     private let folder = NSTemporaryDirectory() + "/holdfast-\(UUID())"
 

@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastOperations
 
-@Suite struct RestorePointTests {
+@Suite(.queued) struct RestorePointTests {
     /// The restore point of a log with records at the indexes 2, 3, … that have these times.
     private func point(_ times: [Int64], until: Int64, checkpoint: UInt64? = nil, from first: UInt64 = 2)
         -> RestorePoint

@@ -7,12 +7,13 @@ import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastOperations
 
 /// Backups, restores, exports and imports of a cluster that trims its logs.
-@Suite(.serialized, .timeLimit(.minutes(2))) struct RetainedHistoryTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct RetainedHistoryTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 
@@ -95,9 +96,9 @@ import Testing
             cluster, into: "\(folder)/backup", within: .seconds(10),
             released: {
                 // Several checkpoints, and ticks that would trim behind them.
-                func checkpoint() -> LogIndex? { try? shard("one/journal.db").checkpointIndex }
-                let end = (checkpoint() ?? .zero) + 100
-                while checkpoint() ?? end < end { Thread.sleep(forTimeInterval: 0.02) }
+                func checkpoint() -> LogIndex { (try? shard("one/journal.db").checkpointIndex) ?? .zero }
+                let end = checkpoint() + 100
+                block("checkpoints after the cut") { checkpoint() >= end }
                 Thread.sleep(forTimeInterval: 0.2)
             }, copying: { _, _ in })
         await cluster.close()

@@ -1,7 +1,8 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite struct Base64URLTests {
+@Suite(.queued) struct Base64URLTests {
     @Test func `bytes of any length survive a round trip`() {
         for count in 0..<70 {
             let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 97 &+ count) }

@@ -1,8 +1,9 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 /// What remains of a record when its entity is erased.
-@Suite struct BlankRecordTests {
+@Suite(.queued) struct BlankRecordTests {
     private static let session = RequestID.session(
         SessionRequest(client: 7, opened: 3, number: 9, acknowledgedBelow: 2))
 

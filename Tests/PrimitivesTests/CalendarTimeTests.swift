@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastPrimitives
 
-@Suite struct CalendarTimeTests {
+@Suite(.queued) struct CalendarTimeTests {
     @Test(arguments: [
         ("1970-01-01T00:00:00Z", Int64(0)), ("2000-02-29T23:59:59Z", 951_868_799),
         ("0000-01-01T00:00:00Z", -62_167_219_200), ("0000-02-29T12:00:00Z", -62_162_078_400),

@@ -1,7 +1,8 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite struct HistogramTests {
+@Suite(.queued) struct HistogramTests {
     @Test func `a histogram counts the values that are recorded`() {
         var histogram = Histogram(lowest: 1, buckets: 3)
         for quantity: Int64 in [-5, 0, 1, 2, 3, 4, 5, 8, 9, .max] { histogram.record(quantity) }

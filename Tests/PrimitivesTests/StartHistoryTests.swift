@@ -1,7 +1,8 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
-@Suite struct StartHistoryTests {
+@Suite(.queued) struct StartHistoryTests {
     private func process(_ number: UInt64) -> UniqueID { UniqueID(high: 1, low: number) }
 
     /// Starts 1 to `count` of a folder; from `parting` on, those of a copy.

@@ -1,10 +1,11 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastProtocol
 
 /// An operator's change has three outcomes, as a command has.
-@Suite struct ChangeOutcomeTests {
+@Suite(.queued) struct ChangeOutcomeTests {
     private static func question(_ topic: ShardQuestion.Topic) -> Request {
         .shard(ShardQuestion(kind: "counter", shard: 0, topic: topic))
     }

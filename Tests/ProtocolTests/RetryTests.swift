@@ -2,11 +2,12 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastProtocol
 
-@Suite struct RetryTests {
+@Suite(.queued) struct RetryTests {
     @Test func `every retry sends the same command, marked as a retry`() {
         var program = Program()
         let call = program.begin(.increment())

@@ -1,11 +1,12 @@
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastProtocol
 
-@Suite struct SessionTests {
+@Suite(.queued) struct SessionTests {
     @Test func `request numbers increase, and only an unbroken prefix of answered ones is acknowledged`() {
         var program = Program()
         let calls = (0..<4).map { _ in program.begin(.increment()) }

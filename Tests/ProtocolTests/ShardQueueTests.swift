@@ -1,10 +1,11 @@
 import HoldfastEngine
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastProtocol
 
-@Suite struct ShardQueueTests {
+@Suite(.queued) struct ShardQueueTests {
     @Test func `commands are numbered separately for each shard`() {
         var program = Program()
         let (one, other) = (program.next(to: 1), program.next(to: 2))

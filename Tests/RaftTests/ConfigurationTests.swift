@@ -1,8 +1,9 @@
 import HoldfastPrimitives
 import HoldfastRaft
+import TestSupport
 import Testing
 
-@Suite struct ConfigurationTests {
+@Suite(.queued) struct ConfigurationTests {
     private func decoded(_ text: String) throws -> Configuration { try Configuration(decoding: Array(text.utf8)) }
 
     @Test("A configuration is written as one line of JSON and read back") func roundTrip() throws {

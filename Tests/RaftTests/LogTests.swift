@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastRaft
 
-@Suite struct LogTests {
+@Suite(.queued) struct LogTests {
     /// Entries 1… of these terms.
     private func window(_ terms: [UInt64]) -> Log {
         var window = Log(base: Log.Position(index: .zero, term: .zero, checksum: 0))
@@ -73,7 +74,7 @@ import Testing
     }
 }
 
-@Suite struct DurabilityTests {
+@Suite(.queued) struct DurabilityTests {
     @Test("A batch counts as far as the log went when it was submitted") func marks() {
         var durability = Durability(index: LogIndex(3), incarnation: 1)
         durability.countOutput()

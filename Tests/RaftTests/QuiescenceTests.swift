@@ -1,10 +1,11 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastRaft
 
 /// An idle group sends nothing, and every event wakes it (hazard many-groups).
-@Suite("Rest") struct QuiescenceTests {
+@Suite("Rest", .queued) struct QuiescenceTests {
     private func resting(_ voters: [UInt32] = [1, 2, 3]) -> Subject {
         let leader = Subject(1, of: voters)
         leader.lead()

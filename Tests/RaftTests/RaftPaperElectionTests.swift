@@ -1,10 +1,11 @@
 import HoldfastPrimitives
 import HoldfastRaft
+import TestSupport
 import Testing
 
 /// Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm (extended version), §5.1, §5.2 and §5.4.1;
 /// of Ongaro's thesis §4.2.3 and §9.6.
-@Suite("The Raft paper: terms and elections") struct RaftPaperElectionTests {
+@Suite("The Raft paper: terms and elections", .queued) struct RaftPaperElectionTests {
     // MARK: §5.1 Raft basics
 
     @Test("§5.1 A leader that hears of a newer term from a member follows; from a stranger it does not")

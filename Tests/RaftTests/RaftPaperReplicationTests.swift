@@ -1,9 +1,10 @@
 import HoldfastPrimitives
 import HoldfastRaft
+import TestSupport
 import Testing
 
 /// The Raft paper, §5.3 to §5.5 and §7.
-@Suite("The Raft paper: replication, safety, snapshots") struct RaftPaperReplicationTests {
+@Suite("The Raft paper: replication, safety, snapshots", .queued) struct RaftPaperReplicationTests {
     // MARK: §5.3 Log replication
 
     /// Figure 7: the leader of term 8, and six followers whose logs differ after crashes.

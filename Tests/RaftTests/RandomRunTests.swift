@@ -1,14 +1,15 @@
 import Foundation
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 private let environment = ProcessInfo.processInfo.environment
 
 /// Raft alone, with its invariants checked after every step. Part of the long run, as the simulator covers most of it.
 ///
-/// For more seeds: `HOLDFAST_LONG=1 HOLDFAST_TEST_SEEDS=20000 swift test -c release --filter RandomRunTests`.
+/// For more seeds: `HOLDFAST_LONG=1 HOLDFAST_TEST_SEEDS=20000 tools/test Raft RandomRunTests`.
 /// `HOLDFAST_VERBOSE` prints how often each fault occurred.
-@Suite("Random runs", .enabled(if: environment["HOLDFAST_LONG"] == "1", "needs HOLDFAST_LONG=1"))
+@Suite("Random runs", .queued, .enabled(if: isLongRun, "needs HOLDFAST_LONG=1"))
 struct RandomRunTests {
     private let seedCount = UInt64(environment["HOLDFAST_TEST_SEEDS"] ?? "") ?? 40
 

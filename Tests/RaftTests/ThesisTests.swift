@@ -1,10 +1,11 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastRaft
 
 /// Ongaro, Consensus: Bridging Theory and Practice: §3.10, §4, §6.2 and §6.4; the Raft paper's §6 and §8.
-@Suite("Ongaro's thesis: membership, transfer, reads") struct ThesisTests {
+@Suite("Ongaro's thesis: membership, transfer, reads", .queued) struct ThesisTests {
     private func serving(_ voters: [UInt32] = [1, 2, 3], learners: [UInt32] = []) -> Subject {
         let leader = Subject(1, of: voters, learners: learners)
         leader.lead()

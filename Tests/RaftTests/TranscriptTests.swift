@@ -1,8 +1,8 @@
+import TestSupport
 import Testing
-import Transcripts
 
 /// Step-by-step behaviour of a group, in `Transcripts`. The first line of each says what it shows.
-@Suite struct TranscriptTests {
+@Suite(.queued) struct TranscriptTests {
     private static let transcripts = Transcripts()
 
     @Test(arguments: transcripts.names)

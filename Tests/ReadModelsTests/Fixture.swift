@@ -43,15 +43,6 @@ func running(_ models: any Service..., body: () async throws -> Void) async thro
     }
 }
 
-/// Waits until a condition is true.
-func until(_ what: String, _ isSo: () async throws -> Bool) async throws {
-    for _ in 0..<1_000 {
-        if try await isSo() { return }
-        try await Task.sleep(for: .milliseconds(10))
-    }
-    Issue.record("not within ten seconds: \(what)")
-}
-
 /// Keeps what is logged.
 final class Log: Sendable {
     private let kept = Mutex<[LogEvent]>([])

@@ -3,13 +3,14 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
 @testable import HoldfastNode
 @testable import HoldfastReadModels
 
-@Suite struct ModelFileTests {
+@Suite(.queued) struct ModelFileTests {
     let folder: TestFolder
     let feed = MadeUpFeed(batches: 6)
 

@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
@@ -32,9 +33,10 @@ extension PostgreSQLDatabase {
 }
 
 /// Read models in a PostgreSQL server, if one is installed: `apt-get install postgresql`.
-@Suite(
+@Suite(.queued, 
+    .queued,
     .serialized, .timeLimit(.minutes(3)), .enabled(if: PostgreSQLServer.programs != nil, "not installed: postgresql"))
-struct PostgreSQLTests {
+@Suite(.queued) struct PostgreSQLTests {
     let folder: TestFolder
     let server: PostgreSQLServer
 
@@ -55,7 +57,7 @@ struct PostgreSQLTests {
     private func restart() async throws {
         server.kill()
         try server.start()
-        try await until("the server is there again") { (try? await stranger())?.close() != nil }
+        try await wait("the server is there again") { (try? await stranger())?.close() != nil }
     }
 
     private func open(_ schema: String = "sums", _ projection: PostgreSQLProjection = .sums) async throws -> SchemaStore
@@ -220,13 +222,13 @@ struct PostgreSQLTests {
         let address = "\(server.address) port=\(port)".replacing(/host=\S+/, with: "host=127.0.0.1")
         for (more, expected) in [("", 5), (" keepalives_idle=77", 77)] {
             var connection: PostgreSQLConnection?
-            try await until("the server is there") {
+            try await wait("the server is there") {
                 connection = try? await PostgreSQLConnection.open(address + more, schema: "public")
                 return connection != nil
             }
             #expect(idleSeconds(ofConnectionsTo: port) == [Int32(expected)])
             connection?.close()
-            try await until("it is closed") { idleSeconds(ofConnectionsTo: port).isEmpty }
+            try await wait("it is closed") { idleSeconds(ofConnectionsTo: port).isEmpty }
         }
     }
 
@@ -331,7 +333,7 @@ struct PostgreSQLTests {
                 let receipt = try await counters["last"].send(Counter.Increment(by: 1))
                 expected["last"] = 1
                 try await model.wait(for: receipt, timeout: .seconds(30))
-                try await until("all is there") { (try? await model.read { try $0.sums() }) == expected }
+                try await wait("all is there") { (try? await model.read { try $0.sums() }) == expected }
             }
         }
     }
@@ -376,10 +378,10 @@ struct PostgreSQLTests {
             let log = Log()
             let next = try PostgreSQLReadModel(doubled, in: server.address, of: node, logger: log.logger)
             try await running(next) {
-                try await until("the log names who is in the way") { log.errors.contains { $0.contains("overview") } }
+                try await wait("the log names who is in the way") { log.errors.contains { $0.contains("overview") } }
                 #expect(try await next.read { try $0.sums()["c0"] } == 2)
                 try await admin.run { try $0.execute("DROP VIEW overview") }
-                try await until("the new rows are there") { (try? await next.read { try $0.sums()["c0"] }) == 4 }
+                try await wait("the new rows are there") { (try? await next.read { try $0.sums()["c0"] }) == 4 }
                 try await next.wait(for: try await counters["c1"].send(Counter.Increment(by: 1)))
                 #expect(try await next.read { try $0.sums()["c1"] } == 4)
             }
@@ -400,15 +402,15 @@ struct PostgreSQLTests {
             let model = try PostgreSQLReadModel(Self.fragile, in: server.address, of: node)
             try await running(model) {
                 for amount in 1...3 { _ = try await counters["a"].send(Counter.Increment(by: Int64(amount))) }
-                try await until("it is shown") { try await all.standings().first?.stops.map(\.id) == ["a"] }
+                try await wait("it is shown") { try await all.standings().first?.stops.map(\.id) == ["a"] }
                 #expect(try await all.skip("sums").map(\.revision) == [2])
-                try await until("what follows is counted") { try await model.read { try $0.sums()["a"] } == 4 }
+                try await wait("what follows is counted") { try await model.read { try $0.sums()["a"] } == 4 }
                 #expect(try await all.standings().first?.stops == [])
 
                 let admin = try await stranger()
                 try await admin.run { try $0.execute("DROP SCHEMA sums CASCADE") }
                 admin.close()
-                try await until("it waits again") { try await all.standings().first?.stops.map(\.id) == ["a"] }
+                try await wait("it waits again") { try await all.standings().first?.stops.map(\.id) == ["a"] }
                 #expect(try await model.read { try $0.sums() } == ["a": 1])
             }
         }
@@ -431,7 +433,7 @@ struct PostgreSQLTests {
             try await running(model) {
                 for id in ["alice", "bob"] { _ = try await counters[id].send(Counter.Increment(by: 5)) }
                 _ = try await counters["alice"].erase()
-                try await until("she is gone") { (try? await model.read { try $0.sums() }) == ["bob": 5] }
+                try await wait("she is gone") { (try? await model.read { try $0.sums() }) == ["bob": 5] }
             }
         }
     }
@@ -444,7 +446,7 @@ struct PostgreSQLTests {
             let log = Log()
             let model = try PostgreSQLReadModel(.sums, in: "host=/nowhere", of: node, logger: log.logger)
             try await running(model) {
-                try await until("the log says it") { log.errors.contains { $0.contains("/nowhere") } }
+                try await wait("the log says it") { log.errors.contains { $0.contains("/nowhere") } }
             }
         }
     }

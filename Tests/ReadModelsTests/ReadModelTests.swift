@@ -4,6 +4,7 @@ import HoldfastEntities
 import HoldfastProtocol
 import Logging
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastClient
@@ -11,7 +12,7 @@ import Testing
 @testable import HoldfastReadModels
 
 /// Read models and a complete node in this process.
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ReadModelTests {
+@Suite(.queued, .timeLimit(.minutes(2))) struct ReadModelTests {
     let folder: TestFolder
 
     init() throws { folder = try TestFolder() }
@@ -72,7 +73,7 @@ import Testing
                     try await model.wait(for: try await counters[id].send(Counter.Increment(by: 5)))
                 }
                 _ = try await counters["alice"].erase()
-                try await until("alice is forgotten") { try await model.read { try $0.sums() } == ["bob": 5] }
+                try await wait("alice is forgotten") { try await model.read { try $0.sums() } == ["bob": 5] }
                 try await model.wait(for: try await counters["alice"].send(Counter.Increment(by: 2)))
                 #expect(try await model.read { try $0.sums() } == ["alice": 2, "bob": 5])
             }
@@ -80,7 +81,7 @@ import Testing
             let again = try ReadModel(sums, in: models + "2", of: node)
             try await running(again) {
                 try await again.wait(for: try await counters["bob"].send(Counter.Increment(by: 1)))
-                try await until("all is there") { try await again.read { try $0.sums() } == ["alice": 2, "bob": 6] }
+                try await wait("all is there") { try await again.read { try $0.sums() } == ["alice": 2, "bob": 6] }
             }
             // Tests that others can see it, too.
             let questions = try await node.questions(about: "counter")
@@ -106,7 +107,7 @@ import Testing
                 let receipt = try await counters["a"].send(Counter.Increment(by: 5))
                 try await model.wait(for: receipt)
                 try FileManager.default.removeItem(atPath: model.path)
-                try await until("there is a file") { FileManager.default.fileExists(atPath: model.path) }
+                try await wait("there is a file") { FileManager.default.fileExists(atPath: model.path) }
                 try await model.wait(for: receipt)
                 #expect(try await model.read { try $0.sums() } == ["a": 5])
             }
@@ -133,12 +134,12 @@ import Testing
             // Another connection has had the file open all the time.
             let reader = try DatabaseQueue(path: model.path)
             try await running(next) {
-                try await until("the new rows are being made") {
+                try await wait("the new rows are being made") {
                     FileManager.default.fileExists(atPath: model.path + ".rebuild")
                 }
                 #expect(try await reader.read { try $0.sums()["c0"] } == 2)
                 mayGoOn.withLock { $0 = true }
-                try await until("the new rows are there") { try await reader.read { try $0.sums()["c0"] } == 4 }
+                try await wait("the new rows are there") { try await reader.read { try $0.sums()["c0"] } == 4 }
                 #expect(try await reader.read { try $0.sums().values.reduce(0, +) } == 102)
                 try await next.wait(for: try await counters["c1"].send(Counter.Increment(by: 1)))
                 #expect(try await reader.read { try $0.sums()["c1"] } == 4)
@@ -162,7 +163,7 @@ import Testing
             let model = try ReadModel(.sums, in: models, of: node, logger: log.logger)
             try await running(model) {
                 let receipt = try await counters["b"].send(Counter.Increment(by: 7))
-                try await until("it is in the log") {
+                try await wait("it is in the log") {
                     log.lines.contains { $0.contains("of another history") && $0.contains("or delete \(model.path)") }
                 }
                 #expect(try await model.read { try $0.sums() } == ["a": 4, "b": 1])
@@ -194,26 +195,26 @@ import Testing
             let model = try ReadModel(fragile, in: models, of: node, logger: log.logger)
             try await running(model) {
                 for amount in 1...3 { _ = try await counters["a"].send(Counter.Increment(by: Int64(amount))) }
-                try await until("it is shown") { try await all.standings().first?.stops.map(\.id) == ["a"] }
+                try await wait("it is shown") { try await all.standings().first?.stops.map(\.id) == ["a"] }
                 #expect(try await all.standings().first?.stops.first?.revision == 2)
                 // Other shards continue: ten counters are not all in the same one.
                 for number in 0..<10 { _ = try await counters["c\(number)"].send(Counter.Increment(by: 1)) }
-                try await until("others are counted") { try await model.read { try $0.sums().count } > 3 }
+                try await wait("others are counted") { try await model.read { try $0.sums().count } > 3 }
                 #expect(try await model.read { try $0.sums()["a"] } == 1)
-                try await until("the lag is measured") { await node.measurements()?.readers.first?.entries ?? 0 >= 2 }
-                try await until("it is a problem") {
+                try await wait("the lag is measured") { await node.measurements()?.readers.first?.entries ?? 0 >= 2 }
+                try await wait("it is a problem") {
                     await node.concerns().first?.hasPrefix("read-model-stopped") == true
                 }
 
                 #expect(try await all.skip("sums").map(\.revision) == [2])
-                try await until("what follows is counted") { try await model.read { try $0.sums()["a"] } == 4 }
+                try await wait("what follows is counted") { try await model.read { try $0.sums()["a"] } == 4 }
                 #expect(try await all.standings().first?.stops == [])
                 #expect(log.lines.filter { $0.contains("cannot be applied") }.count == 1, "said once: \(log.lines)")
-                try await until("the problem ends") { await node.concerns().isEmpty }
+                try await wait("the problem ends") { await node.concerns().isEmpty }
 
                 isMended.withLock { $0 = true }
                 try await all.rebuild("sums")
-                try await until("the rows are new") { try await model.read { try $0.sums()["a"] } == 6 }
+                try await wait("the rows are new") { try await model.read { try $0.sums()["a"] } == 6 }
                 #expect(try await all.standings().first?.isRebuilding == false)
                 #expect(try await model.read { try $0.sums().values.reduce(0, +) } == 16)
             }
@@ -242,7 +243,7 @@ import Testing
             let (log, lamps) = (Log(), Projection("lamps") { _ in })
             let old = try ReadModel(lamps.following(OldLamp.self) { _, _ in }, in: models, of: node, logger: log.logger)
             try await running(old) {
-                try await until("it waits") { !log.lines.isEmpty && node.monitor.models.withLock { !$0.isEmpty } }
+                try await wait("it waits") { !log.lines.isEmpty && node.monitor.models.withLock { !$0.isEmpty } }
                 #expect(
                     log.lines == ["the read model waits at an event of a newer version until this program is upgraded"])
                 #expect(node.monitor.models.withLock { $0.values.compactMap(\.error) }.isEmpty)

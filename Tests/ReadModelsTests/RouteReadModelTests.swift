@@ -2,9 +2,10 @@ import HoldfastNode
 import HoldfastPostgreSQL
 import HoldfastReadModels
 import ServiceLifecycle
+import TestSupport
 import Testing
 
-@Suite struct RouteReadModelTests {
+@Suite(.queued) struct RouteReadModelTests {
     @Test func `a route finds the read model of its projection, and no other`() async throws {
         let folder = try TestFolder()
         try await folder.withNode { (node, _) async throws in

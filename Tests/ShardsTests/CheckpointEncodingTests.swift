@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite("Checkpoints as bytes")
+@Suite("Checkpoints as bytes", .queued)
 struct CheckpointEncodingTests {
     /// A checkpoint with everything: a healthy and a quarantined entity, a reply and a refusal, with a session and with
     /// a key, and a forgotten session.

@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite("Checkpoints and loading")
+@Suite("Checkpoints and loading", .queued)
 struct CheckpointTests {
     @Test("a checkpoint has the changes since the last one, and its position in the log")
     func content() throws {

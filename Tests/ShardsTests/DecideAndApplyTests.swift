@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite("Deciding and applying")
+@Suite("Deciding and applying", .queued)
 struct DecideAndApplyTests {
     @Test("a command becomes a record that says what it did")
     func record() throws {

@@ -1,5 +1,6 @@
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEntities
@@ -7,7 +8,7 @@ import Testing
 
 /// Values may be nested `JSON.depthMax` levels deep. Entries that contain them are deeper, and every replica must be
 /// able to read any value that was accepted.
-@Suite struct DepthTests {
+@Suite(.queued) struct DepthTests {
     /// Objects nested to a given depth.
     enum Nest: Codable, Equatable, Sendable {
         case end

@@ -1,11 +1,12 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEntities
 @testable import HoldfastShards
 
 /// Erasures and operators' drops against commands, messages and timers that are not committed yet.
-@Suite struct ErasureTests {
+@Suite(.queued) struct ErasureTests {
     private var leader: Leader
     private let entity = Array("a".utf8)
 
@@ -157,7 +158,7 @@ import Testing
 }
 
 /// A restore with a list of erasures removes what was erased, and nothing else.
-@Suite struct LogEraserTests {
+@Suite(.queued) struct LogEraserTests {
     private var leader: Leader
 
     init() throws { leader = try Leader(KindRuntime(WorkTests.Till.self)) }

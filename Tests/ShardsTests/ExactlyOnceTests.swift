@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite("Exactly once")
+@Suite("Exactly once", .queued)
 struct ExactlyOnceTests {
     @Test("a retry while the original is pending waits for it", arguments: [RequestID.request(1), .key("k")])
     func pending(_ id: RequestID) throws {

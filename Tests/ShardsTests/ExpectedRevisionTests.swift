@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
 /// Commands that require a certain revision of the entity.
-@Suite struct ExpectedRevisionTests {
+@Suite(.queued) struct ExpectedRevisionTests {
     private func increment(by amount: Int64, at revision: UInt64, _ request: RequestID? = nil, isRetry: Bool = false)
         -> CommandRequest
     {

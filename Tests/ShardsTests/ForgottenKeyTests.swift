@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite("Commands that say when they were first sent")
+@Suite("Commands that say when they were first sent", .queued)
 struct ForgottenKeyTests {
     @Test("a command is refused exactly if its key may be forgotten", arguments: [false, true])
     func forgotten(isRestarted: Bool) throws {

@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite struct KeyIndexTests {
+@Suite(.queued) struct KeyIndexTests {
     private func hash(_ number: Int) -> UInt64 { KeyIndex.hash(entity: [97], key: Array("\(number)".utf8)) }
 
     /// Journals store them. The numbers are from another implementation of SipHash-1-3.

@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite struct KeyTableTests {
+@Suite(.queued) struct KeyTableTests {
     private static func key(_ number: UInt64) -> KeyTable.Key {
         KeyTable.Key(entity: [97], key: Array("\(number)".utf8))
     }

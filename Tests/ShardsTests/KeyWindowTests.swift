@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite struct KeyWindowTests {
+@Suite(.queued) struct KeyWindowTests {
     private static let settings = {
         var settings = ShardSettings()
         (settings.memory.keysMin, settings.memory.keysPerBucket, settings.cachedKeysMax) = (1, 1, 1)

@@ -2,10 +2,11 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastShards
 import Synchronization
+import TestSupport
 import Testing
 
 /// States that are too large to copy or to check as a whole at every command.
-@Suite(.serialized) struct LargeStateTests {
+@Suite(.queued) struct LargeStateTests {
     private static let encodedPrices = Atomic(0)
 
     /// Cannot write 13, and cannot read a negative amount.

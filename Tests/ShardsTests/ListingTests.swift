@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
 /// The entities that a list takes from memory, in addition to the newest checkpoint.
-@Suite struct ListingTests {
+@Suite(.queued) struct ListingTests {
     private func changed(_ replica: Replica) -> [String]? {
         replica.machine.changedEntities { _ in true }.map { rows in
             Set(rows.map { "\(String(decoding: $0.entity, as: UTF8.self)) \($0.revision)" }).sorted()

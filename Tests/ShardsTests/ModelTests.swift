@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
@@ -297,7 +298,7 @@ struct ModelRun {
     }
 }
 
-@Suite("Random runs against a model")
+@Suite("Random runs against a model", .queued)
 struct ModelTests {
     @Test("replicas agree with each other, with a replay and with the model, and nothing takes effect twice")
     func random() throws {

@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
@@ -87,7 +88,7 @@ struct Gauge: Entity {
     }
 }
 
-@Suite("Quarantine")
+@Suite("Quarantine", .queued)
 struct QuarantineTests {
     static let new = KindRuntime(NewLight.self)
     static let old = KindRuntime(OldLight.self)
@@ -247,7 +248,7 @@ struct QuarantineTests {
     }
 }
 
-@Suite("Arrays of events")
+@Suite("Arrays of events", .queued)
 struct EventArrayTests {
     @Test(
         "elements are counted without being read",

@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
 /// A stored state that this program cannot read is rebuilt from its events.
-@Suite struct RebuildTests {
+@Suite(.queued) struct RebuildTests {
     private static let events = StoredState(
         events: [EventRun(Array(#"[{"incremented":{"by":2}},{"incremented":{"by":3}}]"#.utf8), of: 1)],
         insteadOf: StoredState(revision: 2, state: Array("{}".utf8)))

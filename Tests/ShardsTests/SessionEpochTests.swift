@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite("Places of sessions")
+@Suite("Places of sessions", .queued)
 struct SessionEpochTests {
 
     private func begin(

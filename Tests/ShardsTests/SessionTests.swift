@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite("Sessions")
+@Suite("Sessions", .queued)
 struct SessionTests {
     static func settings(_ change: (inout ShardSettings) -> Void) -> ShardSettings {
         var settings = ShardSettings()
@@ -162,7 +163,7 @@ struct SessionTests {
     }
 }
 
-@Suite("Request keys")
+@Suite("Request keys", .queued)
 struct KeyTests {
     static let settings = SessionTests.settings {
         $0.memory.keysPerBucket = 4
@@ -299,7 +300,7 @@ private struct OldProgram: OldSettings {
     }
 }
 
-@Suite struct ShardMemoryTests {
+@Suite(.queued) struct ShardMemoryTests {
     @Test func `a program cannot have one replica forget sooner than the others`() {
         var settings = ShardSettings()
         let program: any OldSettings = OldProgram()

@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite struct ShardAgeTests {
+@Suite(.queued) struct ShardAgeTests {
     static let settings = {
         var settings = ShardSettings()
         settings.memory.keysPerBucket = 4

@@ -1,12 +1,12 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
-import Transcripts
 
 @testable import HoldfastShards
 
 /// The answers of a shard's leader to commands, step by step.
-@Suite struct StoryTests {
+@Suite(.queued) struct StoryTests {
     private static let transcripts = Transcripts()
 
     /// A leader, and the steps so far.

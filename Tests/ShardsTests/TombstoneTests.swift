@@ -1,10 +1,11 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
-@Suite(.timeLimit(.minutes(1))) struct TombstoneTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct TombstoneTests {
     /// Each applied entry calls `forgetKeys`. If that visited all tombstones, this would take hours.
     @Test func `an entry does not visit the tombstones whose keys stay`() async throws {
         let (count, pepper): (UInt64, UniqueID) = (100_000, UniqueID(high: 1, low: 2))

@@ -1,11 +1,12 @@
 import HoldfastEntities
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
 
 /// How a shard handles a command that may have crashed its last owner (hazard trapping-code).
-@Suite struct TrialTests {
+@Suite(.queued) struct TrialTests {
     private func afterLoss(_ id: RequestID?) -> CommandRequest {
         var command = CommandRequest.increment(by: 10, id)
         command.attempt = .afterLoss

@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastShards
@@ -71,7 +72,7 @@ private struct FailingBasket: Entity {
 }
 
 /// Only the code that computed a state may use it.
-@Suite struct VersionTests {
+@Suite(.queued) struct VersionTests {
     /// A checkpoint of a basket with two events, by the old code.
     private func old() throws -> Leader {
         var leader = try Leader(KindRuntime(OldBasket.self))

@@ -1,13 +1,14 @@
 import HoldfastJSON
 import HoldfastPrimitives
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastEntities
 @testable import HoldfastShards
 
 /// How a shard stores its work, and finds parts of it.
-@Suite struct WorkTableTests {
+@Suite(.queued) struct WorkTableTests {
     private var leader: Leader
 
     init() throws {

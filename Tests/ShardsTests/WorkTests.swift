@@ -1,12 +1,13 @@
 import HoldfastJSON
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastEntities
 @testable import HoldfastShards
 
 /// Messages, timers and effects of a shard: one entry requests them, another completes them.
-@Suite struct WorkTests {
+@Suite(.queued) struct WorkTests {
     struct Till: Entity {
         static let kind = "till"
         static let commands: Commands<Self> = [

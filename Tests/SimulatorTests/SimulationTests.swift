@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastSimulator
 
-@Suite struct SimulationTests {
+@Suite(.queued) struct SimulationTests {
     @Test(arguments: [1, 2, 3] as [UInt64])
     func `the same seed gives the same run, step by step`(seed: UInt64) {
         var first: [String] = []

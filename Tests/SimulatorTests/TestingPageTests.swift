@@ -1,10 +1,11 @@
 import Foundation
 import HoldfastSimulator
+import TestSupport
 import Testing
 
 /// `docs/internals/testing.md` names the suites that hold the project's promises, and the hazards that comments refer
 /// to.
-@Suite struct TestingPageTests {
+@Suite(.queued) struct TestingPageTests {
     private let page: String
     /// Names of files and suites.
     private var names: Set<String> = []

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct CRC32CTests {
+@Suite(.queued) struct CRC32CTests {
     @Test("CRC-32C gives the checksums of RFC 3720, appendix B.4")
     func published() {
         #expect(CRC32C.checksum([UInt8](repeating: 0, count: 32)) == 0x8A91_36AA)

@@ -1,11 +1,12 @@
 import HoldfastPrimitives
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
 /// Clients and other programs that connect to a node, over real sockets.
-@Suite(.timeLimit(.minutes(1))) struct ClientTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct ClientTests {
     @Test("Frames go both ways between a client and a node, until the client closes")
     func bothWays() async throws {
         try await Network.run { network in
@@ -43,7 +44,7 @@ import Testing
                 client.connection.close()
                 try await client.until { client.end != nil }
             }
-            try await network.eventually { connection == nil }
+            try await wait("the connection's release") { connection == nil }
         }
     }
 

@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct ConnectionMachineTests {
+@Suite(.queued) struct ConnectionMachineTests {
     let identity = HandshakeMessageTests.identity
 
     @Test("An acceptor asks its owner, sends a welcome, and then delivers frames")
@@ -153,7 +154,7 @@ import Testing
     }
 }
 
-@Suite struct HandshakeChecksTests {
+@Suite(.queued) struct HandshakeChecksTests {
     let own = HandshakeMessageTests.identity
 
     private func refusal(_ role: Hello.Role, expected: NodeID? = nil, _ change: (inout HandshakeIdentity) -> Void)

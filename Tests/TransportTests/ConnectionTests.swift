@@ -1,12 +1,13 @@
 import HoldfastPrimitives
 import NIOCore
 import NIOEmbedded
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
 /// A connection's handler on a channel without a socket, with a clock that the test controls.
-@Suite final class ConnectionTests {
+@Suite(.queued) final class ConnectionTests {
     private var attached: [(channel: EmbeddedChannel, owner: Owner)] = []
 
     // A channel is freed only after it is closed.

@@ -1,10 +1,11 @@
 import HoldfastPrimitives
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct FrameDecoderTests {
+@Suite(.queued) struct FrameDecoderTests {
     @Test("A frame is its length, its checksum and its payload, little endian")
     func golden() {
         #expect(stream([Array("123456789".utf8)]).hexDump(format: .compact) == "09000000839206e3313233343536373839")

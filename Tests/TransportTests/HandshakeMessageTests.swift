@@ -1,10 +1,11 @@
 import HoldfastPrimitives
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct HandshakeMessageTests {
+@Suite(.queued) struct HandshakeMessageTests {
     static let identity = HandshakeIdentity(
         cluster: UniqueID(high: 0x0102_0304_0506_0708, low: 0x090A_0B0C_0D0E_0F10), node: NodeID(7),
         file: UniqueID(high: 0x1112_1314_1516_1718, low: 0x191A_1B1C_1D1E_1F20),

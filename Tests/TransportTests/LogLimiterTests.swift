@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct LogLimiterTests {
+@Suite(.queued) struct LogLimiterTests {
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func `one source has a few lines a second, and what was left out is reported once`() {

@@ -53,19 +53,6 @@ actor Network {
         return settings
     }
 
-    /// Waits until `condition` is true, for changes that no event reports. Checks it in every turn of the loop, for at
-    /// most 20 s.
-    func eventually(
-        _ location: SourceLocation = #_sourceLocation, _ condition: () -> Bool
-    ) async throws {
-        let clock = ContinuousClock()
-        let end = clock.now + .seconds(20)
-        while !condition() {
-            try #require(clock.now < end, "waited in vain", sourceLocation: location)
-            await withCheckedContinuation { continuation in loop.execute { continuation.resume() } }
-        }
-    }
-
     func refusalToListen(on address: NetworkAddress, _ node: TestNode) async -> TransportError? {
         do { _ = try await node.transport.listen(on: address).get() } catch { return error as? TransportError }
         return nil

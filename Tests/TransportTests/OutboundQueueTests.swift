@@ -1,9 +1,10 @@
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct OutboundQueueTests {
+@Suite(.queued) struct OutboundQueueTests {
     @Test("What is queued in one turn leaves as one buffer, in order")
     func oneBuffer() throws {
         var queue = OutboundQueue(limit: 1_000)

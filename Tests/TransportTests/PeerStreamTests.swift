@@ -1,11 +1,12 @@
 import HoldfastPrimitives
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
 /// Streams between nodes, over real sockets.
-@Suite(.timeLimit(.minutes(1))) struct PeerStreamTests {
+@Suite(.queued, .timeLimit(.minutes(1))) struct PeerStreamTests {
     @Test("Two nodes dial each other, and the frames of each arrive at the other in order")
     func bothWays() async throws {
         try await Network.run { network in
@@ -294,7 +295,7 @@ import Testing
             one.events = []
             let copy = try await network.node(2)
             one.setPeers([copy.peer])
-            try await network.eventually { one.transport.statistics.dialsFailed >= 3 }
+            try await wait("three failed dials") { one.transport.statistics.dialsFailed >= 3 }
             #expect(one.events == [])
             #expect(one.transport.statistics.rejections >= 3)
         }

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
@@ -8,7 +9,7 @@ import Testing
     import Glibc
 #endif
 
-@Suite struct PortReservationTests {
+@Suite(.queued) struct PortReservationTests {
     private func listen(_ port: Int) async throws -> any Channel {
         try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1).bind(host: "127.0.0.1", port: port).get()

@@ -1,9 +1,10 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
-@Suite struct BackoffTests {
+@Suite(.queued) struct BackoffTests {
     @Test("Pauses double from the first to the longest, each drawn from the upper half of its span")
     func doubling() {
         var generator = RandomGenerator(seed: 3)
@@ -30,7 +31,7 @@ import Testing
     }
 }
 
-@Suite struct PeerLivenessTests {
+@Suite(.queued) struct PeerLivenessTests {
     private let process = UniqueID(high: 7, low: 7)
 
     @Test("The loss of a process is reported once, however many of its streams break")
@@ -78,7 +79,7 @@ import Testing
     }
 }
 
-@Suite struct NetworkAddressTests {
+@Suite(.queued) struct NetworkAddressTests {
     @Test("Host names, IPv4 and bracketed IPv6 addresses read, and write back as they were")
     func reads() throws {
         for (text, host, port) in [

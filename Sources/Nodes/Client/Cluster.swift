@@ -19,7 +19,7 @@ internal import Tracing
 /// ```
 public final class Cluster: ClusterAccess {
     private let loop: any EventLoop
-    private let core: NIOLoopBound<ClusterLoop>
+    let core: NIOLoopBound<ClusterLoop>
     /// The tracer that was bootstrapped when the connection was made.
     private let tracer = bootstrappedTracer()
 

@@ -74,7 +74,7 @@ final class ClusterLoop: CallCarrier {
     /// How often the map is refreshed at least, so that the client knows new nodes before the old ones are gone.
     private static let refreshInterval = TimeAmount.seconds(2)
     /// A suspect node gets no requests that could clear it. By this time a silent one owns no shard in any map.
-    private static let suspicionMax = Span.seconds(15)
+    var suspicionMax = Span.seconds(15)
     /// The least number of connections, so that the client survives the loss of one node.
     private static let linksMin = 3
     /// A frame of this size is sent before the turn ends. Otherwise callers that were answered together would send
@@ -358,7 +358,7 @@ final class ClusterLoop: CallCarrier {
         }
         for owner in Set(new.owners).sorted() where owner != 0 {
             guard let link = addresses[NodeID(owner)].flatMap(link(for:)) else { continue }
-            if let since = link.suspectedAt, clock.now - since > Self.suspicionMax { link.suspectedAt = nil }
+            if let since = link.suspectedAt, clock.now - since > suspicionMax { link.suspectedAt = nil }
             dial(link)
         }
         for node in addresses.keys.sorted() where links.count < Self.linksMin { dial(addresses[node]!) }

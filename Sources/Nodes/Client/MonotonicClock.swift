@@ -1,4 +1,5 @@
 package import HoldfastPrimitives
+import HoldfastTestSwitches
 
 #if canImport(Glibc)
     internal import Glibc
@@ -33,7 +34,7 @@ package struct MonotonicClock: Sendable {
 }
 
 /// Shifts this process's wall clock for crash tests: a file with one 64-bit number of milliseconds, named by
-/// `HOLDFAST_CLOCK_OFFSET_FILE` in the environment.
+/// `TestSwitch.clockOffsetFile`.
 ///
 /// `@unchecked`: the page is mapped for the life of the process and only read here; another process writes eight
 /// aligned bytes at once.
@@ -41,7 +42,7 @@ private struct ClockOffset: @unchecked Sendable {
     private let page: UnsafePointer<Int64>
 
     static let shared: ClockOffset? = {
-        guard let path = getenv("HOLDFAST_CLOCK_OFFSET_FILE"), path.pointee != 0 else { return nil }
+        guard let path = TestSwitch.clockOffsetFile.value else { return nil }
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }

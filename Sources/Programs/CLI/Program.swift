@@ -4,6 +4,7 @@ import HoldfastCrashTesting
 package import HoldfastEntities
 package import HoldfastNode
 import HoldfastOperations
+import HoldfastTestSwitches
 package import ServiceLifecycle
 
 /// A program with Holdfast's commands: `holdfast` itself, or an application's own.
@@ -35,7 +36,7 @@ package struct Program: Sendable {
     /// The program whose command is running. The parser creates commands by type, so they find it here.
     @TaskLocal package static var current = builtIn
     package static let builtIn = Program(
-        name: "holdfast", kinds: Broken.isWanted ? [Counter.self, Broken.self] : [Counter.self])
+        name: "holdfast", kinds: TestSwitch.brokenKind.isOn ? [Counter.self, Broken.self] : [Counter.self])
 
     var isBuiltIn: Bool { name == Self.builtIn.name }
 
@@ -96,7 +97,7 @@ package struct Program: Sendable {
             version: Self.version, subcommands: subcommands)
     }
 
-    private static let version = "0.4.0"
+    private static let version = "0.5.0-dev"
 
     private static let firstSteps = """
         Start a cluster, and talk to it:

@@ -1,9 +1,10 @@
 import Foundation
 import HoldfastArchive
 import HoldfastOperations
+import TestSupport
 import Testing
 
-final class FolderStoreTests: Sendable {
+@Suite(.queued) final class FolderStoreTests: Sendable {
     let scratch: StoreScratch
     let folder: String
     let store: any ObjectStore

@@ -8,6 +8,7 @@ internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
+import HoldfastTestSwitches
 internal import HoldfastTransport
 internal import Logging
 internal import NIOCore
@@ -60,6 +61,11 @@ struct NodeStarter: Sendable {
             configuration.logger.warning(
                 "a setting has no effect, as it is the same in every cluster: remove it",
                 metadata: ["setting": "engine.shard.\(name)"])
+        }
+        for testSwitch in TestSwitch.allCases where testSwitch.isOn {
+            configuration.logger.warning(
+                "a switch for tests is on: unset it, unless this is a test",
+                metadata: ["variable": "\(testSwitch.rawValue)", "effect": "\(testSwitch.effect)"])
         }
         network.security = try await loadSecurity()
         _ = try advertised(listen)

@@ -5,6 +5,7 @@ import HoldfastGateway
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
+import HoldfastTestSwitches
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -51,6 +52,7 @@ struct DoctorCommand: AsyncParsableCommand {
         let configuration = await ConfigurationChecks.read(
             file: config, data: data, environment: ProcessInfo.processInfo.environment)
         add(configuration.findings)
+        add(TestSwitch.on(in: ProcessInfo.processInfo.environment).map(Finding.init(testSwitch:)))
         add(await CertificateChecks.read([configuration.tls, certificates]).map(\.finding))
         if let folder = configuration.data { add(FolderChecks.read(folder).findings) }
         add(await clusterFindings())
@@ -124,6 +126,14 @@ struct Finding: Encodable, Hashable {
         return (hasColor ? style.applied(to: word) : word) + padding(after: word, to: 7) + check.rawValue
             + padding(after: check.rawValue, to: Self.nameWidth)
             + Printable.text(message + (advice.map { (message.hasSuffix(".") ? " " : ". ") + $0 } ?? ""))
+    }
+}
+
+extension Finding {
+    init(testSwitch: TestSwitch) {
+        self = .problem(
+            .configuration, "\(testSwitch.rawValue) is set, a switch for tests that \(testSwitch.effect)",
+            "Unset it, and restart the nodes that were started with it.")
     }
 }
 

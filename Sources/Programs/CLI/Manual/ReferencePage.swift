@@ -3,6 +3,7 @@ import Foundation
 import HoldfastGateway
 import HoldfastOperations
 import HoldfastProtocol
+import HoldfastTestSwitches
 
 /// The pages of `docs/reference`, each printed from the list that the program uses. `ReferenceTests` compares
 /// them with the files.
@@ -58,6 +59,12 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
                 }),
             "## Other variables",
             list(Setting.otherVariables.map { (code($0.0), $0.1) }),
+            "## Switches for tests",
+            """
+            `crash-test` and Holdfast's own tests set these. Never set them for real data: a node warns of each at its \
+            start, and `doctor` reports it. An empty value or `0` is off.
+            """,
+            list(TestSwitch.allCases.map { (code($0.rawValue), "It \($0.effect).") }),
         ]
     }
 

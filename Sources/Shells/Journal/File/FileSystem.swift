@@ -1,4 +1,5 @@
 import CHoldfastSQLite
+import HoldfastTestSwitches
 import Synchronization
 
 #if canImport(Darwin)
@@ -239,8 +240,7 @@ func sleepMilliseconds(_ count: UInt32) { usleep(count * 1_000) }
 /// Lets a test of a few hundred events meet what takes hundreds of thousands: the index by entity, checkpoints in slices,
 /// copies of the WAL, and the checkpoints of a restore. Only speed suffers.
 package enum SmallSteps {
-    /// Set only by `HOLDFAST_SMALL_STEPS` in the environment.
-    package static let areOn: Bool = getenv("HOLDFAST_SMALL_STEPS") != nil
+    package static let areOn: Bool = TestSwitch.smallSteps.isOn
 }
 
 /// Points in the journal's work where a crash test can kill the process, as by `kill -9`.
@@ -270,8 +270,8 @@ public enum KillPoint: String, CaseIterable, Sendable {
     case opened
 
     private static let armed: (point: KillPoint, count: Int)? = {
-        guard let text = getenv("HOLDFAST_KILL_POINT") else { return nil }
-        let parts = String(cString: text).split(separator: ":")
+        guard let text = TestSwitch.killPoint.value else { return nil }
+        let parts = text.split(separator: ":")
         guard parts.count == 2, let point = KillPoint(rawValue: String(parts[0])), let count = Int(parts[1]) else {
             return nil
         }

@@ -8,6 +8,7 @@ import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
 import HoldfastShards
+import HoldfastTestSwitches
 
 /// Faults of the nodes' files and folders.
 extension Nemesis {
@@ -32,7 +33,7 @@ extension Nemesis {
         let count = Int.random(in: 1...countMax, using: &generator)
         let victim = step.victims[0]
         try await fleet.kill(victim)
-        _ = try await fleet.start(victim, environment: ["HOLDFAST_KILL_POINT": "\(point.rawValue):\(count)"])
+        _ = try await fleet.start(victim, environment: [TestSwitch.killPoint.rawValue: "\(point.rawValue):\(count)"])
         let exit = await fleet.waitForExit(victim, within: .seconds(2))
         if exit == .signal(9) {
             report.pointsReached[point.rawValue, default: 0] += 1

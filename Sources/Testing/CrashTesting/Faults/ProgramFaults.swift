@@ -141,10 +141,6 @@ package struct Broken: Entity {
     package static let commands: Commands<Self> = ["trap": Trap.self, "loop": Loop.self]
     package static let queries: Queries<Self> = ["trapped": Trapped.self, "looped": Looped.self]
 
-    /// Set in the environment of nodes that run this kind.
-    static let variable = "HOLDFAST_BROKEN_KIND"
-    package static let isWanted = getenv(variable) != nil
-
     package var count = 0
 
     package enum Event: Codable, Sendable { case counted }

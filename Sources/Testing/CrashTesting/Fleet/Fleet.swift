@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastNode
 import HoldfastProcesses
+import HoldfastTestSwitches
 
 /// The name of the node at a position in the fleet.
 func nodeName(_ position: Int) -> String { "node\(position + 1)" }
@@ -74,7 +75,9 @@ actor Fleet {
                 ["--config", settingsFile] + (hasRelay ? ["--advertise", addresses[position]] : [])
             // The nodes do not listen on loopback, but on a network that only they use.
             if network != nil { launch.extraArguments.append("--insecure") }
-            if settings.faults.contains(where: \.needsBrokenKind) { launch.environment[Broken.variable] = "1" }
+            if settings.faults.contains(where: \.needsBrokenKind) {
+                launch.environment[TestSwitch.brokenKind.rawValue] = "1"
+            }
             return launch
         }
         programs = (settings.earlierProgram, settings.executable)
@@ -89,7 +92,7 @@ actor Fleet {
     func start(_ position: Int, environment: [String: String] = [:]) throws -> ChildNode {
         var launch = launches[position]
         launch.environment.merge(environment) { _, new in new }
-        if !clocks.isEmpty { launch.environment["HOLDFAST_CLOCK_OFFSET_FILE"] = clocks[position].path }
+        if !clocks.isEmpty { launch.environment[TestSwitch.clockOffsetFile.rawValue] = clocks[position].path }
         let node = try ChildNode.start(launch)
         nodes[position] = node
         return node

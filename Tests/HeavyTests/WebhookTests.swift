@@ -1,12 +1,13 @@
 import Foundation
 import Holdfast
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastWebhooks
 
-@Suite struct WebhookTests {
+@Suite(.queued) struct WebhookTests {
     private struct Invoice: Codable {
         var issued: Date
         var amount: Decimal

@@ -1,10 +1,11 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import HoldfastS3
 
 /// The expected signatures are those that AWS publishes.
-struct SignatureTests {
+@Suite(.queued) struct SignatureTests {
     /// The examples of the Amazon S3 API Reference, on the page “Signature Calculations for the Authorization Header:
     /// Transferring Payload in a Single Chunk”.
     @Test func `the four examples of S3's reference give their signatures`() throws {

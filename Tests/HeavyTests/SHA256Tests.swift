@@ -1,9 +1,10 @@
 import Crypto
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
 
-struct SHA256Tests {
+@Suite(.queued) struct SHA256Tests {
     @Test func `the hash equals that of swift-crypto for every length around the block size`() {
         for count in 0...260 {
             let message = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 151 &+ count) }

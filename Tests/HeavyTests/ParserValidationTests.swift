@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import ArgumentParser
@@ -5,9 +6,8 @@ import Testing
 @testable import HoldfastCLI
 @testable import HoldfastExamples
 
-/// ArgumentParser validates declarations whenever a debug build starts, except in the build of `tools/test`; see
-/// `tools/lib/swift-frontend`. It has no public way to ask for that validation.
-@Suite struct ParserValidationTests {
+/// ArgumentParser validates only the command that a debug build runs, and has no public way to validate the others.
+@Suite(.queued) struct ParserValidationTests {
     @Test func `every command and group of options is declared correctly`() throws {
         let all = Program.$current.withValue(Binary.program) { commands(from: HoldfastCommand.self) }
         #expect(all.contains { $0 == CertificatesCommand.self })

@@ -2,12 +2,13 @@ import Foundation
 import HoldfastArchive
 import HoldfastOperations
 import NIOHTTP1
+import TestSupport
 import Testing
 
 @testable import HoldfastS3
 
 /// What real servers rarely do. `S3ServerTests` has what they always do.
-struct S3StoreTests {
+@Suite(.queued) struct S3StoreTests {
     static let keys = [
         "AWS_ACCESS_KEY_ID": "the-id", "AWS_SECRET_ACCESS_KEY": "the-secret", "AWS_SESSION_TOKEN": "the-token",
     ]

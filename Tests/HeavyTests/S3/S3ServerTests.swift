@@ -1,13 +1,16 @@
 import Foundation
 import HoldfastArchive
 import HoldfastOperations
+import TestSupport
 import Testing
 
 @testable import HoldfastS3
 
 /// Runs against the servers that tools/system/archive-drill starts, each in a network of its own.
-@Suite(.enabled(if: ProcessInfo.processInfo.environment["TEST_S3_BUCKET"] != nil, "run by tools/system/archive-drill"))
-struct S3ServerTests {
+@Suite(.queued, 
+    .queued,
+    .enabled(if: ProcessInfo.processInfo.environment["TEST_S3_BUCKET"] != nil, "run by tools/system/archive-drill"))
+@Suite(.queued) struct S3ServerTests {
     let environment = ProcessInfo.processInfo.environment
 
     func store(_ prefix: String) throws -> S3Store {

@@ -2,13 +2,13 @@ import Foundation
 import HoldfastDirectory
 import HoldfastOperations
 import HoldfastProtocol
+import TestSupport
 import Testing
-import Transcripts
 
 @testable import HoldfastBinary
 @testable import HoldfastCLI
 
-@Suite struct ReferenceTests {
+@Suite(.queued) struct ReferenceTests {
     @Test(arguments: ReferencePage.allCases)
     func `each reference page matches the list that it is generated from`(page: ReferencePage) throws {
         let text = try Program.$current.withValue(Binary.program) { try page.text() }

@@ -2,7 +2,7 @@ import Foundation
 
 /// Expected texts of tests, in files: `Transcripts/NAME.txt` beside them, or those of another folder.
 ///
-/// After an intended change, `HOLDFAST_REWRITE=1 swift test --filter SUITE` rewrites them. Review the diff.
+/// After an intended change, `HOLDFAST_REWRITE=1 tools/test SUITE` rewrites them. Review the diff.
 package struct Transcripts: Sendable {
     private let folder: URL
     private let ending: String

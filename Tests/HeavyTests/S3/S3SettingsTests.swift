@@ -1,11 +1,12 @@
 import HoldfastArchive
 import HoldfastOperations
+import TestSupport
 import Testing
 
 @testable import HoldfastS3
 
 /// None of these sends a request.
-struct S3SettingsTests {
+@Suite(.queued) struct S3SettingsTests {
     @Test func `options come before variables, and the bucket is in the host name where it can be`() throws {
         func url(_ name: String = "b", _ options: S3Options = S3Options(), _ variables: [String: String] = [:]) throws
             -> String

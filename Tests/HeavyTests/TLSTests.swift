@@ -4,12 +4,13 @@ import HoldfastPrimitives
 import NIOCore
 import NIOPosix
 import NIOSSL
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
 
 /// Connections with TLS: who is accepted, and what both sides report about a rejection.
-@Suite struct TLSTests {
+@Suite(.queued) struct TLSTests {
     let stage: CertificateStage
     init() throws { stage = try CertificateStage() }
 
@@ -92,7 +93,7 @@ import Testing
             try await client.until { client.end != nil }
             #expect(client.welcome == nil && client.end?.code == .untrusted)
             #expect(client.end?.message.contains(example.message) ?? false, "\(client.end as Any)")
-            try await network.eventually { !network.log.warnings.isEmpty }
+            try await wait("a warning") { !network.log.warnings.isEmpty }
             #expect(network.log.warnings.contains { $0.contains(example.logged) }, "\(network.log.warnings)")
             try await serves(node, network)
         }
@@ -120,7 +121,7 @@ import Testing
             try await client.until { client.end != nil }
             #expect(client.end?.code == .untrusted)
             #expect(client.end?.message.contains(example.message) ?? false, "\(client.end as Any)")
-            try await network.eventually { node.transport.statistics.rejections > 0 }
+            try await wait("a rejection") { node.transport.statistics.rejections > 0 }
             #expect(network.log.warnings.contains { $0.contains(example.logged) }, "\(network.log.warnings)")
         }
     }
@@ -130,7 +131,7 @@ import Testing
             let first = try await network.node(1, settings: certified(try stage.make("node")))
             let second = try await network.node(2, settings: certified(try stage.make("expired", at: .past)))
             first.setPeers([second.peer])
-            try await network.eventually { first.transport.statistics.dialsFailed >= 3 }
+            try await wait("three failed dials") { first.transport.statistics.dialsFailed >= 3 }
             #expect(network.log.warnings.count { $0.contains("cannot reach a node") && $0.contains("expired") } == 1)
         }
     }
@@ -141,7 +142,7 @@ import Testing
             let plain = network.client(to: secured.address)
             try await plain.until { plain.end != nil }
             #expect(plain.end?.message.contains("the node speaks TLS") ?? false, "\(plain.end as Any)")
-            try await network.eventually { !network.log.warnings.isEmpty }
+            try await wait("a warning") { !network.log.warnings.isEmpty }
             #expect(network.log.warnings.contains { $0.contains("does not speak TLS") }, "\(network.log.warnings)")
             try await serves(secured, network)
 
@@ -167,7 +168,7 @@ import Testing
                         NIOSSLClientHandler(context: context, serverHostname: nil))
                 }
             }.connect(host: "127.0.0.1", port: node.address.port).get()
-            try await network.eventually { !network.log.warnings.isEmpty }
+            try await wait("a warning") { !network.log.warnings.isEmpty }
             #expect(network.log.warnings.contains { $0.contains("has no certificate") }, "\(network.log.warnings)")
             channel.close(promise: nil)
             try await serves(node, network)
@@ -190,7 +191,9 @@ import Testing
                         node.address, on: network.loop, timeout: .seconds(2), try stage.make("intruder", use),
                         connection
                     ).get()
-                    try await network.eventually { node.transport.statistics.rejections == (role == .peerMain ? 1 : 2) }
+                    try await wait("a rejection") {
+                        node.transport.statistics.rejections == (role == .peerMain ? 1 : 2)
+                    }
                 }
                 #expect(!node.events.contains { if case .up = $0 { true } else { false } })
                 #expect(
@@ -245,7 +248,7 @@ import Testing
             try await second.until { isUp() == 2 }
             second.transport.sweep(at: TLSSession.now + 11 * day)
             try await second.until { isUp() == 3 }
-            try await network.eventually {
+            try await wait("a warning") {
                 network.log.warnings.contains { $0.contains("the other side's certificate expired on 20") }
             }
         }
@@ -269,7 +272,7 @@ import Testing
             #expect(try security.reload())
             node.transport.sweep(at: TLSSession.now)
             try await client.until { client.end != nil }
-            try await network.eventually { network.log.warnings.contains { $0.contains("a CA was removed from") } }
+            try await wait("a warning") { network.log.warnings.contains { $0.contains("a CA was removed from") } }
         }
     }
 

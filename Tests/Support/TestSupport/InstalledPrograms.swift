@@ -1,23 +1,24 @@
 import Foundation
-import Testing
+package import Testing
 
-/// The path of an installed program. The checks of `tools/test` install mypy in `.build/python`.
-func installed(_ name: String) -> String? {
-    let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../.."
-    return ["/usr/bin/", "/bin/", "/usr/local/bin/", "/opt/homebrew/bin/", root + "/.build/python/bin/"]
-        .map { $0 + name }.first(where: FileManager.default.isExecutableFile)
+/// The path of a program in `PATH`, or in `.build/python`, where `tools/prepare --all` installs Python's checkers.
+package func installed(_ name: String) -> String? {
+    let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../.."
+    let searched = ProcessInfo.processInfo.environment["PATH"]?.split(separator: ":").map(String.init) ?? []
+    return (searched + [root + "/.build/python/bin"]).map { "\($0)/\(name)" }
+        .first(where: FileManager.default.isExecutableFile)
 }
 
 extension Trait where Self == ConditionTrait {
     /// Skips a test unless these programs are installed, and names the missing ones.
-    static func needs(_ programs: String...) -> Self {
+    package static func needs(_ programs: String...) -> Self {
         let missing = programs.filter { installed($0) == nil }
         return .enabled(if: missing.isEmpty, "not installed: \(missing.joined(separator: ", "))")
     }
 }
 
 /// Runs an installed program on a file with this text. The test must name the program in `.needs`.
-func runTool(_ tool: String, _ arguments: [String], on text: String, ending: String = ".txt") throws -> (
+package func runTool(_ tool: String, _ arguments: [String], on text: String, ending: String = ".txt") throws -> (
     code: Int32, output: String
 ) {
     let path = try #require(installed(tool))

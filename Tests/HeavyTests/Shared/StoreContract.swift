@@ -1,0 +1,1 @@
+../../ArchiveTests/Stores/StoreContract.swift
