@@ -336,7 +336,7 @@ for target in package.targets where target.type != .system {
     if Context.environment["HOLDFAST_CHECKED_ACCESS"] != nil { target.swiftSettings?.append(.define("CHECKED_ACCESS")) }
     // For tools/lib/build-tests: fast enough for the simulator, but with the checks of a debug build.
     let isHot = ["Core/", "Journal", "Simulator", "Linearizability"].contains { target.path?.contains($0) ?? false }
-    if isHot, Context.environment["HOLDFAST_OPTIMIZE"] != nil {
+    if isHot, target.name != "HoldfastSchemas", Context.environment["HOLDFAST_OPTIMIZE"] != nil {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug", "-enable-default-cmo"]))
     }
 }
