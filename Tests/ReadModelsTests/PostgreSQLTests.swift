@@ -33,10 +33,11 @@ extension PostgreSQLDatabase {
 }
 
 /// Read models in a PostgreSQL server, if one is installed: `apt-get install postgresql`.
-@Suite(.queued, 
+@Suite(
     .queued,
-    .serialized, .timeLimit(.minutes(3)), .enabled(if: PostgreSQLServer.programs != nil, "not installed: postgresql"))
-@Suite(.queued) struct PostgreSQLTests {
+    .queued,
+    .timeLimit(.minutes(3)), .enabled(if: PostgreSQLServer.programs != nil, "not installed: postgresql"))
+struct PostgreSQLTests {
     let folder: TestFolder
     let server: PostgreSQLServer
 
