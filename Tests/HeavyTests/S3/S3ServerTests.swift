@@ -7,10 +7,10 @@ import Testing
 @testable import HoldfastS3
 
 /// Runs against the servers that tools/system/archive-drill starts, each in a network of its own.
-@Suite(.queued, 
+@Suite(
     .queued,
     .enabled(if: ProcessInfo.processInfo.environment["TEST_S3_BUCKET"] != nil, "run by tools/system/archive-drill"))
-@Suite(.queued) struct S3ServerTests {
+struct S3ServerTests {
     let environment = ProcessInfo.processInfo.environment
 
     func store(_ prefix: String) throws -> S3Store {
