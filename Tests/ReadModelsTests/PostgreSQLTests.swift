@@ -35,7 +35,6 @@ extension PostgreSQLDatabase {
 /// Read models in a PostgreSQL server, if one is installed: `apt-get install postgresql`.
 @Suite(
     .queued,
-    .queued,
     .timeLimit(.minutes(3)), .enabled(if: PostgreSQLServer.programs != nil, "not installed: postgresql"))
 struct PostgreSQLTests {
     let folder: TestFolder

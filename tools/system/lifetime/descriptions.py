@@ -116,7 +116,9 @@ def acts(life: Life) -> Answers:
 def health(life: Life) -> Answers:
     """Paused effects are a problem; so are two zones. Both must say so, or neither."""
     doctor = life.cluster.run("doctor", *life.cluster.connection(), "--json")
-    found = {check["check"] for line in doctor.lines for check in line["checks"] if not check["well"]}
+    failed = [check for line in doctor.lines for check in line["checks"] if not check["well"]]
+    # The life's own switch is a problem of the doctor's environment, not of the cluster.
+    found = {check["check"] for check in failed if "HOLDFAST_SMALL_STEPS" not in check["message"]}
     problems = {problem["name"] for problem in life.cluster.status()["problems"]}
     return {"doctor finds problems": bool(found), "GET /v1/cluster has problems": bool(problems)}
 
