@@ -107,9 +107,3 @@ func stream(_ payloads: [[UInt8]]) -> ByteBuffer {
     for payload in payloads { buffer.writeFrame(payload) }
     return buffer
 }
-
-func drain(_ decoder: inout FrameDecoder, _ piece: inout ByteBuffer) throws -> [[UInt8]] {
-    var frames: [[UInt8]] = []
-    while let frame = try decoder.next(&piece) { frames.append(frame) }
-    return frames
-}

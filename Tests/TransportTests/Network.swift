@@ -341,3 +341,9 @@ final class Log: LogHandler {
         state.withLock { $0.append(event.message.description + error) }
     }
 }
+
+func drain(_ decoder: inout FrameDecoder, _ piece: inout ByteBuffer) throws -> [[UInt8]] {
+    var frames: [[UInt8]] = []
+    while let frame = try decoder.next(&piece) { frames.append(frame) }
+    return frames
+}
