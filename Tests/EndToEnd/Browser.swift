@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 /// A headless Chromium with one page, controlled over a pipe (Chrome DevTools Protocol: JSON messages, each followed by
