@@ -42,7 +42,7 @@ func runTester() throws {
         try check(refusal == Counter.OutOfRange(balance: 4, by: 2, min: nil, max: 5))
     }
     try check(counter.timers.keys.map { try counter.fire($0) } == [true])
-    try check(counter.state.balance == 0 && counter.send(Counter.SetBalance(to: 9)) == 9)
+    try check(counter.send(Counter.SetBalance(to: 9)) == 0 && counter.state.balance == 9)
 }
 
 func runMoments() throws {
