@@ -20,6 +20,17 @@ extension ShardCheckpoint {
         let rows = work.isEmpty ? "" : #","workRows":\#(work.count),"nextWork":9"#
         meta = Array(#"{"newestKey":0,"keyBuckets":[],"graveyard":{"rows":1}\#(rows)}"#.utf8)
     }
+
+    /// Adds a key for each of these entries.
+    mutating func addKeys(of entity: String, at indexes: some Sequence<UInt64>) {
+        ordersKeys = true
+        keys += indexes.map { index in
+            let reply = StoredReply(
+                index: LogIndex(index), term: Term(1), revision: 1, fingerprint: 1,
+                outcome: CommandResult(json: Array("1".utf8)))
+            return KeyRow(entity: Array(entity.utf8), key: Array("k\(index)".utf8), recordedAt: .zero, reply: reply)
+        }
+    }
 }
 
 /// Nothing of an erased entity remains in the file.
@@ -126,6 +137,31 @@ extension ShardCheckpoint {
         reader = try JournalReader(path: file.path, index: file.index)
         #expect(try reader.verify(replaying: []).problems == [])
         reader.close()
+        try file.close()
+    }
+
+    /// The second erasure lists no entries, as its owner has overwritten or hidden them.
+    @Test(arguments: [true, false]) func `repeating an erasure does not cancel it`(isInSameCheckpoint: Bool) throws {
+        let folder = Folder()
+        var options = JournalOptions()
+        options.scrubRowsMax = 7
+        let file = try JournalFile.withGroup(folder, options)
+        var log = LogMaker()
+        let entries = log.increments(60) + log.increments(3, of: "bob")
+        try file.write(batch { $0.append(group1, entries) })
+        let first = scrub("alice", knowsName: true, entries: Array(1...60), at: 62)
+        let second = scrub("alice", knowsName: true, entries: [], at: 63)
+        let checkpoints = isInSameCheckpoint ? [[first, second]] : [[first], [second]]
+        for (entry, scrubs) in zip(entries.suffix(checkpoints.count), checkpoints) {
+            var (point, state) = checkpoint(entry)
+            state.scrubs = scrubs
+            try state.addTombstone(first.hash)
+            // Keys that are left to search give the second erasure a row in `scrubs`.
+            if scrubs[0] == first { state.addKeys(of: "bob", at: 1...3) }
+            try file.write(batch { [point, state] in $0.checkpoint(group1, at: point, state) })
+        }
+        while file.wipe.isPending { if try !file.reclaim() { try file.copyWAL(isIdle: true) } }
+        expectNothing(in: folder)
         try file.close()
     }
 

@@ -40,6 +40,7 @@ extension JournalFile {
             // A checkpoint may have many erasures.
             try eraseKeys(of: &rest, budget: options.scrubRowsMax / 32)
             guard rest.isLeft(in: group) else { continue }
+            try rest.includeEarlierErasure(connection)
             try rest.write(connection)
             hasScrubs = true
         }
@@ -199,7 +200,15 @@ struct UnfinishedScrub {
         ]
     }
 
-    /// A later erasure of the same id covers all that is left of an earlier one.
+    /// Takes over what is left of an earlier erasure of the same id. A later one does not cover it, as it lists only
+    /// what the shard's owner still had.
+    mutating func includeEarlierErasure(_ connection: Connection) throws(JournalError) {
+        let row = try connection.prepare(Self.select + " WHERE replica = ?1 AND entity = ?2", Array(columns[..<2]))
+        guard let earlier = try Self.all(row).first else { return }
+        before = max(before, earlier.before)
+        keysBefore = max(keysBefore, earlier.keysBefore)
+    }
+
     func write(_ connection: Connection) throws(JournalError) {
         try connection.prepare("INSERT OR REPLACE INTO scrubs VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)")
             .run(columns + [.unsigned(RowChecksum.of("scrubs", columns))])
