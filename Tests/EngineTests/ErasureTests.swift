@@ -103,6 +103,44 @@ import Testing
         #expect(try answer(.shard(request)) == first)
     }
 
+    @Test func `very many keys are proposed over several ticks, and no other erasure comes between them`() throws {
+        try send("sold")
+        let other = Array("b".utf8)
+        let command = EntityCommand(
+            kind: EffectTests.Shop.kind, entity: other, name: "sold", payload: Array("{}".utf8), request: nil)
+        _ = try answer(.command(command))
+        guard case .erase(_, let position) = try erasure() else { throw LoneNode.Unanswered() }
+        let hashes = Array(1...UInt64(80_000))
+        cluster.performs = { [entity] engine, outputs in
+            for read in outputs.reads {
+                var traces = ShardMachine.Traces(through: read.through.rawValue, entries: [], keys: [], first: .zero)
+                if case .traces(entity) = read.subject { traces.keyHashes = hashes }
+                engine.tracesRead(read.token, traces)
+            }
+            return !outputs.reads.isEmpty
+        }
+        let tokens = [entity, other].map { cluster.ask(question(.erase($0, traces: position))) }
+        try cluster.pass(.milliseconds(50))
+        #expect(tokens.allSatisfy { cluster.responses[$0] == nil })
+        try cluster.pass(.milliseconds(50))
+        #expect(tokens.allSatisfy { cluster.responses[$0] != nil })
+        try cluster.pass(.seconds(1))
+        for engine in cluster.engines {
+            let erased = try #require(engine.replica(GroupID(1))?.shard?.erasures(from: 0).erased)
+            #expect(erased.sorted { $0.index! < $1.index! }.map(\.keys.count) == [hashes.count, 0])
+        }
+    }
+
+    @Test func `a stream of erasures shares checkpoints, and a single one does not wait`() {
+        var checkpoints = Checkpoints(written: .zero)
+        checkpoints.noteErasures(count: 1, now: .zero)
+        #expect(!checkpoints.collectsErasures(count: 1, now: .zero))
+        checkpoints.noteErasures(count: 500, now: .zero)
+        #expect(checkpoints.collectsErasures(count: 500, now: .zero + .milliseconds(900)))
+        #expect(!checkpoints.collectsErasures(count: 500, now: .zero + .seconds(1)))
+        #expect(!checkpoints.collectsErasures(count: 5_000, now: .zero))
+    }
+
     @Test func `a node reports an erasure as clean only once its files are wiped`() throws {
         var blocked = WipeState()
         (blocked.isPending, blocked.isBlocked) = (true, true)

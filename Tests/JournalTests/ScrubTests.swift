@@ -119,7 +119,7 @@ extension ShardCheckpoint {
         state.scrubs[0].first = LogIndex(56)
         try state.addTombstone(state.scrubs[0].hash)
         try file.write(batch { [point, state] in $0.checkpoint(group1, at: point, state) })
-        #expect(try folder.rows("SELECT count(*) FROM journal WHERE entity = 'alice'") == ["47"])
+        #expect(try folder.rows("SELECT count(*) FROM journal WHERE entity = 'alice'") == ["56"])
         let given = try reader.entries(group1, from: LogIndex(1), through: LogIndex(63), bytesMax: .max).entries
         #expect(given.count { BlankRecord($0.payload) != nil } == 60)
         #expect(try reader.traces(group1, of: Array("alice".utf8), through: LogIndex(63)).entries == [])

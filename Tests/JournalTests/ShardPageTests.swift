@@ -49,7 +49,9 @@ import Testing
         let changed = [row("newer", 2, 4_000), row("newer", 2, 4_000)] + (0..<200).map { row("m\($0)", 1, 10_000) }
         var stale = StaleStates()
         let pepper = UniqueID(high: 1, low: 2)
-        (stale.pepper, stale.erased) = (pepper, [Erasure.hash(Array("gone".utf8), pepper): 2])
+        (stale.pepper, stale.erased) = (
+            pepper, [Erasure.hash(Array("gone".utf8), pepper): ErasureEntry(index: .zero, revision: 2)]
+        )
         var selection = EntitySelection([:], as: .aggregate(sum: "balance"), limit: 1)
         var (total, pages) = (Aggregate(), 0)
         while true {

@@ -266,18 +266,18 @@ struct CheckpointTests {
     @Test("an erasure finds an entity in the slot that another one had")
     func erasureHashes() {
         var table = EntityTable(settings: ShardSettings(), isComplete: true)
-        func positions(_ id: UInt8) -> [Int] {
-            table.positions(
+        func position(_ id: UInt8) -> Int? {
+            table.position(
                 erasedBy: Erasure(
                     entity: Erasure.hash([id], UniqueID(high: 1, low: 2)), pepper: UniqueID(high: 1, low: 2),
                     revision: 1, entries: [], keys: [], first: nil))
         }
         table.settle(table.add(EntitySlot(id: [1], base: .notLoaded(revision: 0))))
-        #expect(positions(1) == [0])
+        #expect(position(1) == 0)
         _ = table.forget(0)
-        #expect(positions(1).isEmpty)
+        #expect(position(1) == nil)
         for id: UInt8 in [2, 3] { _ = table.add(EntitySlot(id: [id], base: .notLoaded(revision: 0))) }
-        #expect([1, 2, 3].map(positions) == [[], [0], [1]])
+        #expect([1, 2, 3].map(position) == [nil, 0, 1])
     }
 
     @Test("a shard asks the journal about new entities only after an eviction or a restart", arguments: [false, true])

@@ -132,6 +132,51 @@ import Testing
         #expect(throws: MalformedBytes.self) { try leader.replica.restart() }
     }
 
+    @Test mutating func `a repeated erasure covers the entries before the last one, and costs no search for them`()
+        throws
+    {
+        _ = try leader.run(command("back"))
+        try leader.erase("a")
+        try leader.commit()
+        let last = leader.log.last
+        try leader.erase("a", key: "again")
+        try leader.commit()
+        #expect(leader.log.entries.flatMap { Erasure.all(in: $0) }.map(\.first) == [nil, last.rawValue])
+        #expect(leader.replica.machine.scrubs.map(\.first) == [.zero, .zero])
+    }
+
+    @Test(arguments: [true, false])
+    mutating func `a replica knows whether it has applied all entries of an erased entity`(isRestarted: Bool) throws {
+        _ = try leader.run(command("back"))
+        try leader.replica.checkpoint()
+        if isRestarted { try leader.replica.restart() }
+        try leader.erase("a")
+        try leader.commit()
+        #expect(leader.replica.machine.scrubs.map(\.hasSeenAllEntries) == [!isRestarted])
+    }
+
+    @Test mutating func `until its checkpoint an erasure hides entries and keys, but not those of the id's next use`()
+        throws
+    {
+        _ = try leader.run(command("back", key: "old"))
+        let old = leader.log.last
+        // An erasure that does not list the key.
+        let submission = leader.replica.machine.submitErasure(
+            of: entity, .init(through: old.rawValue, entries: [old.rawValue], keys: [], first: .zero), later: [],
+            wall: .zero, at: .zero, salt: UniqueID(high: 1, low: 2))
+        guard case .propose(_, let record, _) = submission else { throw Unexpected("\(submission)") }
+        leader.log.append(.record, record.payload)
+        try leader.commit()
+        #expect(try leader.send(command("back", key: "old")).code == .erased)
+        _ = try leader.run(command("back", key: "new"))
+        let stale = leader.replica.machine.staleStates
+        #expect(leader.log.entries.filter { stale.blankingErased($0) != $0 }.map(\.index) == [old])
+        _ = leader.replica.machine.beginCheckpoint()
+        let checkpoint = try #require(try leader.replica.finishCheckpoint())
+        #expect(checkpoint.keys.map(\.key) == [Array("new".utf8)])
+        #expect(ShardCheckpoint.pepperOfUncheckedErasures(in: checkpoint.meta) == nil)
+    }
+
     @Test mutating func `keys that do not fit one entry are erased in several, also across a checkpoint`() throws {
         _ = try leader.run(command("back"))
         let keys = (0..<90_000).map { Array("key \($0)".utf8) }

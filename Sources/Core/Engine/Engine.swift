@@ -315,6 +315,7 @@ extension Engine {
         unpinTested()
         divideMemory()
         migrateStates()
+        continueErasures()
         beginCheckpoints()
         reportWipes()
         trim()

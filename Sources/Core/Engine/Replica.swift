@@ -117,7 +117,7 @@ final class Replica {
     /// Whether work on its states needs every tick.
     var isBusyWithStates: Bool {
         checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || !receiver.reminders.isEmpty
-            || shard?.hasRebuilds ?? false
+            || shard?.hasRebuilds ?? false || shard?.hasScrubs ?? false
     }
 
     /// Whether it is in `Groups.active`.

@@ -67,6 +67,9 @@ public struct ShardMachine: Sendable {
     /// What the next checkpoint must erase from the journal.
     var scrubs: [Scrub] = []
     public var hasScrubs: Bool { !scrubs.isEmpty }
+    package var scrubCount: Int { scrubs.count }
+    /// The checkpoint from which this machine began.
+    let restoredIndex: LogIndex
     var proposals = Proposals()
     /// The last record that was applied; kept for its buffers.
     var lastRecord: EntryRecord?
@@ -99,6 +102,7 @@ public struct ShardMachine: Sendable {
         appliedTerm = restored.term
         appliedChecksum = restored.checksum
         writtenCheckpoint = restored.index
+        restoredIndex = restored.index
         entities = EntityTable(settings: settings, isComplete: restored.index == .zero)
         sessions = SessionTable(
             settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.channelEpoch },
@@ -117,6 +121,8 @@ public struct ShardMachine: Sendable {
         tombstones = parsed.tombstones
         clock = ShardClock(age: meta.age, now: meta.now)
         forms = meta.forms
+        // While the table is empty, this costs nothing.
+        if let pepper = tombstones.pepper { entities.indexForErasures(by: pepper) }
         compareCode()
     }
 

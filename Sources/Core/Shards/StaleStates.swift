@@ -1,11 +1,10 @@
 internal import HoldfastEntities
-internal import HoldfastPrimitives
+package import HoldfastPrimitives
 
-/// Tells which states in the journal's checkpoint are out of date, although memory has no newer ones.
+/// Tells which of the journal's states and entries are out of date, although memory has no newer ones.
 public struct StaleStates: Sendable {
-    /// By hash, the revisions of erasures whose entities were not in memory, and are in the journal until the next
-    /// checkpoint.
-    var erased: [UInt64: UInt64] = [:]
+    /// By hash, the erasures that no written checkpoint has. Their entities are still in the journal.
+    var erased: [UInt64: ErasureEntry] = [:]
     var pepper: UniqueID?
     /// The serving code's ids: it gets another when its form is recorded. Empty if the kind has never changed.
     var codeIDs: [UInt32] = []
@@ -14,8 +13,20 @@ public struct StaleStates: Sendable {
     public init() {}
 
     package func isErased(_ row: EntityRow) -> Bool {
-        guard let pepper, let revision = erased[Erasure.hash(row.entity, pepper)] else { return false }
-        return row.revision <= revision
+        guard let pepper, let erasure = erased[Erasure.hash(row.entity, pepper)] else { return false }
+        return row.revision <= erasure.revision
+    }
+
+    /// The entry as it will be once the journal has overwritten those entities.
+    package func blankingErased(_ entry: Entry) -> Entry {
+        guard let pepper, entry.type == .record,
+            let hash = entry.payload.withUnsafeBytes({ BorrowedRecord($0).map { Erasure.hash($0.entity, pepper) } }),
+            let erasure = erased[hash], entry.index < erasure.index,
+            let blank = BlankRecord.payload(erasing: entry.payload)
+        else { return entry }
+        var entry = entry
+        entry.payload = blank
+        return entry
     }
 
     /// Whether it is still to be rebuilt: its members may have other names or meanings, or it is a placeholder from a
@@ -29,8 +40,9 @@ extension ShardMachine {
     /// Take it together with `changedEntities`.
     package var staleStates: StaleStates {
         var stale = StaleStates()
-        for scrub in (checkpoint?.checkpoint.scrubs ?? []) + scrubs where scrub.entity == nil {
-            (stale.pepper, stale.erased[scrub.hash]) = (scrub.pepper, scrub.revision)
+        for scrub in [checkpoint?.checkpoint.scrubs ?? [], scrubs].joined() {
+            stale.pepper = scrub.pepper
+            stale.erased[scrub.hash] = ErasureEntry(index: scrub.index, revision: scrub.revision)
         }
         if runtime.version > 1 || forms.isMixed {
             stale.codeIDs =

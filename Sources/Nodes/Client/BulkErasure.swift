@@ -38,8 +38,8 @@ public struct BulkErasure: Sendable {
     /// safe: it completes what is missing, and reports on all counted entities.
     public func erase() async -> Report { await erase(progress: { _ in }, until: { nil }) }
 
-    /// Concurrent erasures share writes and checkpoints; many more would delay commands.
-    private static let erasuresAtOnce = 32
+    /// Concurrent erasures share searches, writes and checkpoints; many more would delay commands.
+    private static let erasuresAtOnce = 256
 
     /// Both are called before each group of erasures; `progress` with the number of entities that were tried.
     package func erase(progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?) async -> Report {

@@ -24,6 +24,7 @@ public final class Journal: Sendable {
     private let bulkReads: ReadThread
     private let historyReads: ReadThread
     private let listReads: ReadThread
+    private let traceQueue = TraceQueue()
     private let isNewestSchemaAllowed = Atomic(false)
 
     /// Opens, locks and recovers the journal in `directory`; creates it if `options` allow it. Blocks, so never call it
@@ -144,23 +145,26 @@ public final class Journal: Sendable {
     /// See `JournalReader.feed`.
     package func feed(
         _ group: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventUpcaster?,
-        isWanted: @escaping @Sendable () -> Bool = { true },
+        stale: StaleStates = StaleStates(), isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<[UInt8], JournalError>) -> Void
     ) {
         bulkReads.run(completion) { reader throws(JournalError) in
             guard isWanted() else { return [] }
-            return try reader.feed(group, selection, through: through, as: form)
+            return try reader.feed(group, selection, through: through, as: form, stale: stale)
         }
     }
 
-    /// See `JournalReader.traces`.
+    /// See `JournalReader.traces`. Searches that wait together share one pass.
+    /// - Parameter pepper: if given, the traces have the hashes of the keys instead of the keys.
     public func traces(
-        _ group: GroupID, of entity: [UInt8], through: LogIndex,
+        _ group: GroupID, of entity: [UInt8], through: LogIndex, pepper: UniqueID? = nil,
+        isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<ShardMachine.Traces, JournalError>) -> Void
     ) {
-        historyReads.run(completion) { reader throws(JournalError) in
-            try reader.traces(group, of: entity, through: through)
-        }
+        let request = TraceQueue.Request(
+            group: group, entity: entity, through: through, pepper: pepper, isWanted: isWanted, completion: completion)
+        guard traceQueue.add(request) else { return }
+        historyReads.run(traceQueue.deliver) { [traceQueue] reader in traceQueue.search(with: reader) }
     }
 
     /// See `JournalReader.entities`.
@@ -254,7 +258,7 @@ public struct JournalOptions: Sendable {
     public var commitDelayMilliseconds: Int64 = 500
     /// Rows between two flushes of the index of positions. Recovery scans at most this many.
     public var rowsPerFlush = 32_768
-    /// The entries from before the checkpoint that an erasure lists, and those that one transaction overwrites besides.
+    /// The entries from before the checkpoint that an erasure lists, and those that one slice overwrites.
     package var (listedEntriesMax, scrubRowsMax) = (ShardMachine.Traces.listedMax, 4_096)
     /// The keys from before the checkpoint that an erasure lists.
     var listedKeysMax = ShardMachine.Traces.keysMax

@@ -12,8 +12,10 @@ public struct JournalRead: Sendable {
     public var through: LogIndex
     /// The form in which to show events; nil: as they are stored.
     package var form: EventUpcaster?
-    /// For a list.
+    /// For a list or a feed.
     package var stale = StaleStates()
+    /// For the traces of an erasure: the key with which the shell should hash the entity's keys, off the node's loop.
+    package var pepper: UniqueID?
 
     public enum Subject: Sendable {
         case history(EntityHistory)
@@ -35,7 +37,7 @@ struct JournalReads {
     private var byToken: [UInt64: OpenRead] = [:]
     private var next: UInt64 = 1
     /// The reads that erasures wait for.
-    var searches: [UInt64: ErasureSearch] = [:]
+    var searches = ErasureSearches()
 
     var isEmpty: Bool { byToken.isEmpty }
     var all: some Collection<OpenRead> { byToken.values }
@@ -51,9 +53,12 @@ struct JournalReads {
 
     func contains(_ token: UInt64) -> Bool { byToken[token] != nil }
 
+    /// Restarts the read's time limit.
+    mutating func renew(_ token: UInt64, now: Instant) { byToken[token]?.begun = now }
+
     /// Nil if the caller has given up.
     mutating func end(_ token: UInt64) -> OpenRead? {
-        searches[token] = nil
+        searches.remove(token)
         return byToken.removeValue(forKey: token)
     }
 
@@ -83,9 +88,10 @@ extension Engine {
     /// - Parameter includesOrder: as in `ReplicaRequest.stateDigests`.
     /// - Returns: the read's token.
     @discardableResult
-    func read(_ subject: JournalRead.Subject, of replica: Replica, for origin: Origin, includesOrder: Bool = false)
-        -> UInt64
-    {
+    func read(
+        _ subject: JournalRead.Subject, of replica: Replica, for origin: Origin, includesOrder: Bool = false,
+        pepper: UniqueID? = nil
+    ) -> UInt64 {
         let dropsOrder =
             if case .states = subject { !includesOrder || unorderedKinds.contains(replica.kind) } else { false }
         let (isInquiry, needsLog) =
@@ -97,7 +103,11 @@ extension Engine {
         let token = reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
         var read = JournalRead(
             token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
-        if case .list = subject, let stale = replica.shard?.staleStates { read.stale = stale }
+        read.pepper = pepper
+        switch subject {
+        case .list, .feed: read.stale = replica.shard?.staleStates ?? StaleStates()
+        default: break
+        }
         // The entries through `applied` are on disk, in the batch under way, or in the next one.
         if !needsLog || !disk.onceDurable({ [read] in $0.reads.append(read) }) { outputs.reads.append(read) }
         return read.token

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
@@ -19,6 +20,34 @@ struct ErasureSearch {
     var later: [Entry] = []
 }
 
+/// The erasures that are not proposed yet, by the tokens of their reads.
+struct ErasureSearches {
+    private var byToken: [UInt64: ErasureSearch] = [:]
+    private var tokens: [[UInt8]: [UInt64]] = [:]
+    /// For each shard, the searches that have ended, in the order in which they are proposed. They wait only behind one
+    /// with very many keys, as an entry of keys belongs to the next erasure in the log.
+    fileprivate var ended: [GroupID: Deque<(token: UInt64, traces: ShardMachine.Traces)>] = [:]
+
+    var isEmpty: Bool { byToken.isEmpty }
+
+    fileprivate subscript(token: UInt64) -> ErasureSearch? { byToken[token] }
+
+    fileprivate mutating func add(_ search: ErasureSearch, as token: UInt64) {
+        byToken[token] = search
+        tokens[search.entity, default: []].append(token)
+    }
+
+    mutating func remove(_ token: UInt64) {
+        guard let entity = byToken.removeValue(forKey: token)?.entity else { return }
+        let rest = tokens[entity, default: []].filter { $0 != token }
+        tokens[entity] = rest.isEmpty ? nil : rest
+    }
+
+    fileprivate mutating func note(_ entries: () -> [Entry], of entity: [UInt8], in group: GroupID) {
+        for token in tokens[entity] ?? [] where byToken[token]?.group == group { byToken[token]?.later += entries() }
+    }
+}
+
 /// Erases entities on their shard's owner.
 extension Engine {
     func erase(_ request: ErasureRequest, _ pending: OpenRequest, _ replica: Replica) {
@@ -35,10 +64,12 @@ extension Engine {
             expectedRevision: request.expectedRevision)
         guard mayErase(search, replica) else { return }
         if let load = replica.shard!.loadBeforeRead(of: entity, on: .newest) { return park(pending, load, replica) }
-        if replica.applied < replica.raft.lastIndex {
+        if replica.shard!.hasProposals(of: entity) {
             search.later = replica.raft.entries(from: replica.applied.next, through: replica.raft.lastIndex)
         }
-        reads.searches[read(.traces(of: entity), of: replica, for: pending.origin)] = search
+        let pepper = replica.shard!.erasurePepper(orElse: salt())
+        let token = read(.traces(of: entity), of: replica, for: pending.origin, pepper: pepper)
+        reads.searches.add(search, as: token)
     }
 
     /// Answers or queues the request if it needs no erasure, or cannot have one now.
@@ -79,20 +110,59 @@ extension Engine {
 
     /// A command's entry was appended; a search that is under way does not find it.
     func noteForErasures(_ index: LogIndex, of entity: [UInt8], in replica: Replica) {
-        for (token, search) in reads.searches where search.group == replica.group && search.entity == entity {
-            reads.searches[token]!.later += replica.raft.entries(from: index, through: index)
-        }
+        reads.searches.note({ replica.raft.entries(from: index, through: index) }, of: entity, in: replica.group)
     }
 
     /// The journal's answer to `JournalRead.Subject.traces`.
     package func tracesRead(_ token: UInt64, _ traces: ShardMachine.Traces) {
-        guard let search = reads.searches[token] else { return readEnded(token, .json(traces)) }
-        _ = reads.end(token)
-        let pending = search.pending
-        guard let replica = replica(search.group), replica.servingTerm == search.term, mayServe(replica) else {
-            return reject(pending, .moving)
+        guard let group = reads.searches[token]?.group else { return readEnded(token, .json(traces)) }
+        let isNext = reads.searches.ended[group] == nil
+        reads.searches.ended[group, default: []].append((token, traces))
+        if isNext { continueErasures(in: group) }
+    }
+
+    /// With each tick, an erasure with very many keys proposes another entry of them.
+    func continueErasures() {
+        for group in reads.searches.ended.keys.sorted() { continueErasures(in: group) }
+    }
+
+    private func continueErasures(in group: GroupID) {
+        while var next = reads.searches.ended[group]?.popFirst() {
+            // Otherwise the caller has given up.
+            guard let search = reads.searches[next.token] else { continue }
+            guard advance(search, &next.traces) else {
+                reads.renew(next.token, now: now)
+                reads.searches.ended[group]?.prepend(next)
+                return
+            }
+            _ = reads.end(next.token)
         }
-        guard mayErase(search, replica), isAtExpectedRevision(search, replica) else { return }
+        reads.searches.ended[group] = nil
+    }
+
+    /// - Returns: false if only a part of the keys was proposed, and the request goes on.
+    private func advance(_ search: ErasureSearch, _ traces: inout ShardMachine.Traces) -> Bool {
+        guard let replica = replica(search.group), replica.servingTerm == search.term, mayServe(replica) else {
+            reject(search.pending, .moving)
+            return true
+        }
+        guard mayErase(search, replica), isAtExpectedRevision(search, replica) else { return true }
+        guard traces.hasExcessKeys, formatFloor >= FormatVersion.fourth else {
+            submit(search, traces, replica)
+            return true
+        }
+        do throws(Failure) {
+            let record = try replica.shard!.excessKeysRecord(from: &traces, wall: time, at: now, salt: salt())
+            if propose(record, in: replica) != nil { return false }
+            reject(search.pending, .moving)
+        } catch {
+            reject(search.pending, RequestFailure(rejection: error))
+        }
+        return true
+    }
+
+    private func submit(_ search: ErasureSearch, _ traces: ShardMachine.Traces, _ replica: Replica) {
+        let pending = search.pending
         switch replica.shard!.submitErasure(
             of: search.entity, traces, later: search.later, key: search.key, wall: time, at: now, salt: salt(),
             floor: formatFloor)
@@ -103,7 +173,7 @@ extension Engine {
                 let (index, term) = propose(record.payload, in: replica)
             else { return reject(pending, .moving) }
             replica.shard!.proposed(record, at: index, term: term)
-            notice("erases an entity", group: replica.group)
+            notice("erases an entity", group: replica.group, isMinor: true)
             answer(pending, with: ErasureEntry(index: index, term: term, revision: revision), replica)
         case .done(let earlier): answer(pending, with: earlier, replica)
         case .needs(let load): park(pending, load, replica)

@@ -50,6 +50,8 @@ struct Checkpoints {
     /// Whether the one for the shutdown was begun.
     private var hasFinal = false
     private var hasMissedComparison = false
+    /// When the last one began, if it had many erasures.
+    private var manyErasuresAt: Instant?
     /// The newest one that is durable here, and those that the other members reported.
     private(set) var written: LogIndex
     private var reported: [NodeID: LogIndex] = [:]
@@ -70,6 +72,15 @@ struct Checkpoints {
         return isLate || changes.isAwaited || changes.entries >= settings.checkpointEntries
             || changes.entities >= settings.checkpointEntities
     }
+
+    /// Each checkpoint with erasures costs a pass over the shard's hashes, and a wipe of the WAL. So during a stream of
+    /// them the next one waits for up to a second, unless it would get too large.
+    func collectsErasures(count: Int, now: Instant) -> Bool {
+        guard let manyErasuresAt else { return false }
+        return now - manyErasuresAt < .seconds(1) && count < 2_048
+    }
+
+    mutating func noteErasures(count: Int, now: Instant) { manyErasuresAt = count >= 64 ? now : nil }
 
     /// A node that stops writes a final checkpoint after its handover. This shortens the next start, and the journal
     /// shows the newest states meanwhile.
@@ -142,9 +153,12 @@ extension Engine {
         let isAwaited =
             replica.migration.awaitsCheckpoint || replica.rebuilds.awaitsCheckpoint
             || replica.shard!.rebuildAwaitsCheckpoint()
+        let hasErasures =
+            replica.shard!.hasScrubs
+            && !replica.checkpoints.collectsErasures(count: replica.shard!.scrubCount, now: now)
         return Checkpoints.Changes(
             entries: replica.shard!.dirtyEntries, entities: replica.shard!.dirtyEntities,
-            bytes: replica.shard!.dirtyBytes, hasErasures: replica.shard!.hasScrubs, isAwaited: isAwaited,
+            bytes: replica.shard!.dirtyBytes, hasErasures: hasErasures, isAwaited: isAwaited,
             isAbsent: replica.isAbsent)
     }
 
@@ -213,6 +227,7 @@ extension Engine {
     private func write(_ state: ShardCheckpoint, at point: SnapshotPoint, of replica: Replica) {
         precondition(state.index == point.index, "a checkpoint of \(state.index) at \(point.index)")
         replica.checkpoints.write(point.index)
+        replica.checkpoints.noteErasures(count: state.scrubs.count, now: now)
         for scrub in state.scrubs { crashGuard.forget(where: scrub.isOf) }
         var state = state
         if state.allowsSlices, slicedCheckpoints.areReported, !isStopping {

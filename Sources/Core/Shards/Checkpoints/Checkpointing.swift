@@ -33,11 +33,10 @@ extension ShardMachine {
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let channelRows = channels.takeChanges().rows
         if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
+        result.scrubs = takeScrubs()
         result.keys = keys.takeChanges()
         result.ordersKeys = floor >= FormatVersion.fourth && !result.keys.isEmpty
-        result.allowsSlices = floor >= FormatVersion.fourth && scrubs.isEmpty
-        result.scrubs = scrubs
-        scrubs = []
+        result.allowsSlices = floor >= FormatVersion.fourth
         if settings.broken.contains(.forgetSessionsAtCheckpoint) { result.sessions = [] }
         if settings.broken.contains(.forgetKeysAtCheckpoint) { result.keys = [] }
         var missing = 0
@@ -91,7 +90,9 @@ extension ShardMachine {
             if case .nothing = content { continue }
             result.entities.append(row(of: underWay.entities[step].position, content))
         }
-        if result.entities.count + result.keys.count <= settings.smallCheckpointRows {
+        // The search for an erased entity's id may take long, however small the checkpoint is.
+        let knowsErasedIDs = result.scrubs.allSatisfy { $0.entity != nil }
+        if knowsErasedIDs, result.entities.count + result.keys.count <= settings.smallCheckpointRows {
             let bytes = underWay.entities.reduce(0) { $0 + entities.slots[$1.position].size().bytes }
             if bytes <= settings.smallCheckpointBytes { result.allowsSlices = false }
         }

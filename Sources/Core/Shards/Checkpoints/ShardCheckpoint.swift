@@ -23,7 +23,7 @@ public struct ShardCheckpoint: Sendable {
     /// Whether the journal stores `keys` in the order of the log, which needs format floor 4. They then follow all that it
     /// has, in ascending order.
     package var ordersKeys = false
-    /// Whether it is large, and may be written in slices: that needs format floor 4, and no erasures.
+    /// Whether it takes long, and may be written in slices: that needs format floor 4.
     package var allowsSlices = false
     /// If set, the journal writes it in slices after its batch, and reports this number when it is done.
     package var slicingNumber: UInt64?

@@ -14,8 +14,8 @@ struct EntityTable: Sendable {
     private var unmeasured = RecencyList()
     private static let unmeasuredMax = 1_024
     private var pinned: [Int] = []
-    /// The `Erasure.hash` of each slot's id, as far as an erasure has computed it; otherwise 0.
-    private var erasureHashes: [UInt64] = []
+    /// The slots by the `Erasure.hash` of their ids. Empty without a pepper, that is until the shard's first erasure.
+    private var erasureIndex = SlotIndex()
     private var pepper: UniqueID?
     /// Indexes of slots that changed since the last checkpoint began, each once.
     private(set) var changed: [Int] = []
@@ -38,22 +38,33 @@ struct EntityTable: Sendable {
     @inline(__always)
     func position(of entity: [UInt8]) -> Int? { index.position(of: entity, in: slots) }
 
-    /// The slots that an erasure concerns. Hashes only the ids that are new since the last one.
-    mutating func positions(erasedBy erasure: Erasure) -> [Int] {
-        if pepper != erasure.pepper { (pepper, erasureHashes) = (erasure.pepper, []) }
-        erasureHashes += repeatElement(0, count: slots.count - erasureHashes.count)
-        for position in slots.indices where erasureHashes[position] == 0 {
-            erasureHashes[position] = Erasure.hash(slots[position].id, erasure.pepper)
+    /// The slot that an erasure concerns.
+    mutating func position(erasedBy erasure: Erasure) -> Int? {
+        if pepper != erasure.pepper { indexForErasures(by: erasure.pepper) }
+        return erasureIndex.position(of: UInt32(truncatingIfNeeded: erasure.entity)) {
+            Erasure.hash(slots[$0].id, erasure.pepper) == erasure.entity
         }
-        return slots.indices.filter { erasureHashes[$0] == erasure.entity && !slots[$0].id.isEmpty }
+    }
+
+    /// - Complexity: linear in the slots.
+    mutating func indexForErasures(by pepper: UniqueID) {
+        self.pepper = pepper
+        erasureIndex = SlotIndex()
+        for position in slots.indices where !slots[position].id.isEmpty {
+            erasureIndex.insert(erasureHash(of: position, pepper), at: position)
+        }
+    }
+
+    private func erasureHash(of position: Int, _ pepper: UniqueID) -> UInt32 {
+        UInt32(truncatingIfNeeded: Erasure.hash(slots[position].id, pepper))
     }
 
     /// Adds a slot for an entity without one.
     mutating func add(_ slot: consuming EntitySlot) -> Int {
         let position = free.popLast() ?? slots.count
         if position < slots.count { slots[position] = slot } else { slots.append(slot) }
-        index.insert(slots[position].id, at: position)
-        if position < erasureHashes.count { erasureHashes[position] = 0 }
+        index.insert(SlotIndex.hash(slots[position].id), at: position)
+        if let pepper { erasureIndex.insert(erasureHash(of: position, pepper), at: position) }
         measure(position)
         return position
     }
@@ -139,7 +150,8 @@ struct EntityTable: Sendable {
     private mutating func evict(_ position: Int) {
         unlist(position)
         memoryBytes -= Int(slots[position].counted.memory)
-        index.remove(slots[position].id, at: position)
+        index.remove(SlotIndex.hash(slots[position].id), at: position)
+        if let pepper { erasureIndex.remove(erasureHash(of: position, pepper), at: position) }
         // Frees the state now, not when the slot is reused.
         slots[position] = EntitySlot(id: [], base: .notLoaded(revision: 0))
         free.append(position)
@@ -202,15 +214,19 @@ private struct SlotIndex: Sendable {
     private var mask: Int { cells.count - 1 }
 
     /// `Hasher` has a secret key, so callers cannot choose ids that collide.
-    private static func hash(_ id: [UInt8]) -> UInt32 {
+    static func hash(_ id: [UInt8]) -> UInt32 {
         var hasher = Hasher()
         id.withUnsafeBytes { hasher.combine(bytes: $0) }
         return UInt32(truncatingIfNeeded: hasher.finalize())
     }
 
     func position(of id: [UInt8], in slots: [EntitySlot]) -> Int? {
-        let hash = Self.hash(id)
-        let cell = cells[probe(from: hash) { !$0.isUsed || ($0.hash == hash && slots[Int($0.position)].id == id) }]
+        position(of: Self.hash(id)) { slots[$0].id == id }
+    }
+
+    @inline(__always)
+    func position(of hash: UInt32, where isWanted: (_ position: Int) -> Bool) -> Int? {
+        let cell = cells[probe(from: hash) { !$0.isUsed || ($0.hash == hash && isWanted(Int($0.position))) }]
         return cell.isUsed ? Int(cell.position) : nil
     }
 
@@ -221,21 +237,21 @@ private struct SlotIndex: Sendable {
         return index
     }
 
-    mutating func insert(_ id: [UInt8], at position: Int) {
+    mutating func insert(_ hash: UInt32, at position: Int) {
         count += 1
         if 4 * count > 3 * cells.count {
             let old = cells
             cells = Array(repeating: Cell(), count: 2 * old.count)
             for cell in old where cell.isUsed { put(cell) }
         }
-        put(Cell(hash: Self.hash(id), position: Int32(position)))
+        put(Cell(hash: hash, position: Int32(position)))
     }
 
     private mutating func put(_ cell: Cell) { cells[probe(from: cell.hash) { !$0.isUsed }] = cell }
 
-    mutating func remove(_ id: [UInt8], at position: Int) {
+    mutating func remove(_ hash: UInt32, at position: Int) {
         count -= 1
-        var gap = probe(from: Self.hash(id)) { Int($0.position) == position }
+        var gap = probe(from: hash) { Int($0.position) == position }
         var index = (gap + 1) & mask
         while cells[index].isUsed {
             // Moves a cell into the gap if a look-up would stop there before it.

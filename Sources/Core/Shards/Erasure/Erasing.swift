@@ -14,6 +14,8 @@ extension ShardMachine {
         public var keys: [[UInt8]]
         /// As `Erasure.first`.
         public var first: UInt64?
+        /// The keys that `hashKeys` has taken out of `keys`, ascending.
+        package var keyHashes: [UInt64]?
 
         /// Of the entries before a checkpoint, only about this many are listed, so that an erasure fits one entry.
         package static let listedMax = 100_000
@@ -26,6 +28,18 @@ extension ShardMachine {
             self.entries = entries
             self.keys = keys
         }
+
+        /// Replaces the keys by the hashes that the erasure lists.
+        /// - Complexity: sorts up to a million keys: do not call it on the node's loop.
+        package mutating func hashKeys(of entity: [UInt8], _ pepper: UniqueID) {
+            var hashes = keyHashes ?? []
+            hashes.insertSorted(keys.map { Erasure.hash(entity, key: $0, pepper) })
+            keyHashes = hashes
+            keys = []
+        }
+
+        /// Whether there are more hashes than fit the erasure's own entry.
+        package var hasExcessKeys: Bool { (keyHashes?.count ?? 0) > Erasure.keysMax }
     }
 
     /// The revision at which an entity begins: above 0 if it was erased before.
@@ -36,6 +50,32 @@ extension ShardMachine {
         entities.position(of: entity).map {
             entities.slots[$0].proposals > 0 ? entities.slots[$0].newestRevision : entities.slots[$0].revision
         } ?? 0
+    }
+
+    /// Whether an entry of the entity is proposed and not committed yet.
+    package func hasProposals(of entity: [UInt8]) -> Bool {
+        entities.position(of: entity).map { entities.slots[$0].proposals > 0 } ?? false
+    }
+
+    /// The key of the hashes in the shard's erasures. It stays the same while this replica leads.
+    /// - Parameter random: becomes that key if there is none yet.
+    package mutating func erasurePepper(orElse random: @autoclosure () -> UniqueID) -> UniqueID {
+        let chosen = tombstones.pepper ?? pepper ?? random()
+        pepper = chosen
+        return chosen
+    }
+
+    /// Takes one entry's worth of the excess keys out of the traces; from format floor 4 on.
+    /// - Returns: a record to append. No other erasure may come between it and the one of these traces.
+    package mutating func excessKeysRecord(
+        from traces: inout Traces, wall: WallTime, at instant: Instant, salt: UniqueID
+    )
+        throws(Failure) -> [UInt8]
+    {
+        let part = Array((traces.keyHashes ?? []).dropFirst(Erasure.keysMax).prefix(Erasure.keysPerPart))
+        if !part.isEmpty { traces.keyHashes?.removeSubrange(Erasure.keysMax..<Erasure.keysMax + part.count) }
+        let json = try write([.erasedKeys(KeyHashes(part))], as: "the erasure")
+        return payload(of: .actions(json), wall: wall, at: instant, salt: salt)
     }
 
     /// An erasure, proposed or committed, that answers a request to erase; nil if the request needs one of its own.
@@ -83,17 +123,23 @@ extension ShardMachine {
             if case .notLoaded = slot.availability(on: .newest) { return .needs(load(of: entity)) }
             entities.settle(position)
             var revision = max(newestRevision(of: entity), slot.revision)
-            var (entries, keys) = (traces.entries.map { LogIndex($0) }, traces.keys)
+            var traces = traces
+            var entries = traces.entries.map { LogIndex($0) }
             for entry in later where entry.type == .record {
                 guard let record = try? EntryRecord(encoded: entry.payload), record.entity == entity else { continue }
                 entries.append(entry.index)
-                if case .key(let key)? = record.request { keys.append(key) }
+                if case .key(let key)? = record.request { traces.keys.append(key) }
             }
+            let pepper = erasurePepper(orElse: salt)
+            traces.hashKeys(of: entity, pepper)
+            let keys = traces.keyHashes ?? []
+            let hash = Erasure.hash(entity, pepper)
             let last = tombstones.lastErasure(of: entity)
             // The journal may not have overwritten the entries of the last erasure yet.
             let hasEntries = entries.contains { $0 > last?.index ?? .zero }
             // If the entity's entries are trimmed, its state, keys and timers still exist.
-            let hasKeys = keys.contains { !tombstones.hasKey($0, of: entity) }
+            // A full list may follow entries with other keys.
+            let hasKeys = keys.count >= Erasure.keysMax || keys.contains { !tombstones.hasKey(hash: $0, of: hash) }
             if !hasEntries, !hasKeys, revision == last?.revision ?? 0, !work.hasItems(of: entity) {
                 guard let last else {
                     throw Failure(
@@ -105,12 +151,11 @@ extension ShardMachine {
             }
             // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
             if revision > last?.revision ?? 0 { revision += 1 }
-            let pepper = tombstones.pepper ?? self.pepper ?? salt
-            self.pepper = pepper
+            // Release 0.4.0 lets this erasure replace what is left of the last one, so it must cover that too.
+            let first = [traces.first, last?.index.rawValue].compactMap { $0 }.max()
             var erasure = Erasure(
-                entity: Erasure.hash(entity, pepper), pepper: pepper, revision: revision,
-                entries: Erasure.differences(entries),
-                keys: Set(keys.lazy.map { Erasure.hash(entity, key: $0, pepper) }).sorted(), first: traces.first)
+                entity: hash, pepper: pepper, revision: revision, entries: Erasure.differences(entries), keys: keys,
+                first: first)
             erasure.request = key.map { Erasure.hash(entity, key: $0, pepper) }
             let parts = floor >= FormatVersion.fourth ? erasure.takeExcessKeys() : []
             var records: [[UInt8]] = []
@@ -159,14 +204,17 @@ extension ShardMachine {
 
     /// The erasure is committed.
     mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
+        var first = LogIndex(erasure.first ?? 0)
+        // The last erasure of this id has taken care of the entries before it.
+        if let last = tombstones.lastErasure(ofHash: erasure.entity), first <= last.index { first = .zero }
         tombstones.add(erasure, at: index, term: appliedTerm)
         let indexes = erasure.indexes
         func isErased(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, erasure.pepper) == erasure.entity }
         var scrub = Scrub(
             entity: nil, hash: erasure.entity, pepper: erasure.pepper, revision: erasure.revision, index: index,
-            entries: indexes,
-            first: LogIndex(erasure.first ?? 0))
-        for position in entities.positions(erasedBy: erasure) {
+            entries: indexes, first: first)
+        scrub.hasSeenAllEntries = first == .zero && (indexes.first ?? LogIndex(1)) > restoredIndex
+        if let position = entities.position(erasedBy: erasure) {
             scrub.entity = entities.slots[position].id
             fillErased(position)
             entities.slots[position].base = blank(at: erasure.revision)
@@ -181,14 +229,22 @@ extension ShardMachine {
         rebuilding = rebuilding.filter { !isErased($0) }
         partlyRebuilt = partlyRebuilt.filter { !isErased($0.key) }
         rebuildsWanted = rebuildsWanted.filter { !isErased($0) }
-        keys.erase(where: isErased)
-        sessions.erase(Set(indexes))
-        channels.erase(Set(indexes))
+        sessions.erase(indexes)
+        channels.erase(indexes)
         for item in work.removeAll(of: erasure) {
             schedule?.end(item)
             completing.remove(item.id)
         }
         scrubs.append(scrub)
+    }
+
+    /// Hands the erasures over to a checkpoint that begins, and removes their keys from memory: once for all, as that
+    /// visits every key there. Until then a retry gets `erased` by its tombstone.
+    mutating func takeScrubs() -> [Scrub] {
+        guard let pepper = scrubs.last?.pepper else { return [] }
+        let ends = Dictionary(scrubs.lazy.map { ($0.hash, $0.index) }) { $1 }
+        keys.erase { entity in ends[Erasure.hash(entity, pepper)] }
+        return exchange(&scrubs, with: [])
     }
 
     /// A checkpoint from before the erasure may still wait for the state. It gets `null`, at the old revision.
@@ -247,6 +303,9 @@ public struct Scrub: Hashable, Sendable {
     public var entries: [LogIndex]
     /// Entries before this one may belong to the entity without being listed.
     public var first: LogIndex
+    /// Whether all of the entity's entries are listed, and came after the checkpoint from which this replica began. If they
+    /// arrived blank, it has no state or key of the entity.
+    package var hasSeenAllEntries = false
 
     public init(
         entity: [UInt8]?, hash: UInt64, pepper: UniqueID, revision: UInt64, index: LogIndex, entries: [LogIndex],

@@ -15,8 +15,9 @@ package struct TombstoneRow: Hashable, Sendable {
 
 /// The request ids of an erased entity, by their hashes. They are kept as long as the shard remembers keys.
 struct ErasedRequests: Hashable, Sendable {
-    /// Of its commands, which must not be executed again.
-    var keys: Set<UInt64> = []
+    /// Of its commands, which must not be executed again. Ascending: a set of a million takes too long to build on the
+    /// node's loop.
+    var keys: [UInt64] = []
     /// Of its erasures, which must not erase a later entity of that id.
     var erasures: [UInt64: ErasureEntry] = [:]
 
@@ -46,11 +47,13 @@ extension TombstoneRow {
             requests.erasures[key] = ErasureEntry(
                 index: LogIndex(try reader.read()), term: Term(try reader.read()), revision: try reader.read())
         }
-        while !reader.isAtEnd { requests.keys.insert(try reader.read()) }
+        var keys: [UInt64] = []
+        while !reader.isAtEnd { keys.append(try reader.read()) }
+        requests.keys.insertSorted(keys)
     }
 
     /// The hashes of request ids, as the journal stores them; see `docs/reference/journal-format.md`.
-    /// - Complexity: sorts up to a million keys: do not call it on the node's loop.
+    /// - Complexity: writes up to a million keys: do not call it on the node's loop.
     package var requestIDs: [UInt8] {
         guard !requests.isEmpty else { return [] }
         var writer = ByteWriter()
@@ -60,7 +63,7 @@ extension TombstoneRow {
                 writer.write(number)
             }
         }
-        for key in requests.keys.sorted() { writer.write(key) }
+        for key in requests.keys { writer.write(key) }
         return writer.bytes
     }
 }
@@ -84,14 +87,19 @@ struct TombstoneTable: Sendable {
     private var outdated: Set<UInt64>?
     /// In a checkpoint's meta value: the number of rows, so that a missing one is noticed.
     private(set) var rowCount: Int?
+    /// In a checkpoint's meta value: false if release 0.4.0 wrote it, whose journal may have abandoned an erasure.
+    var isChecked = false
 
     var isEmpty: Bool { pepper == nil && nextKeys.hashes.isEmpty }
     /// Whether checkpoints store rows. Once they do, or must, the format floor is at least 4.
     var hasRows: Bool { outdated != nil }
 
     func lastErasure(of entity: [UInt8]) -> ErasureEntry? {
-        guard let pepper, let found = erased[Erasure.hash(entity, pepper)] else { return nil }
-        return ErasureEntry(index: found.index, revision: found.revision)
+        pepper.flatMap { lastErasure(ofHash: Erasure.hash(entity, $0)) }
+    }
+
+    func lastErasure(ofHash entity: UInt64) -> ErasureEntry? {
+        erased[entity].map { ErasureEntry(index: $0.index, revision: $0.revision) }
     }
 
     /// The revision at which an entity begins.
@@ -100,8 +108,11 @@ struct TombstoneTable: Sendable {
     /// Whether a command used this key before its entity was erased.
     func hasKey(_ key: [UInt8], of entity: [UInt8]) -> Bool {
         guard let pepper else { return false }
-        return requests[Erasure.hash(entity, pepper)]?.keys.contains(Erasure.hash(entity, key: key, pepper)) ?? false
+        return requests[Erasure.hash(entity, pepper)]?.keys.containsSorted(Erasure.hash(entity, key: key, pepper))
+            ?? false
     }
+
+    func hasKey(hash key: UInt64, of entity: UInt64) -> Bool { requests[entity]?.keys.containsSorted(key) ?? false }
 
     /// The erasure that was requested under this key.
     func erasure(of entity: [UInt8], key: [UInt8]) -> ErasureEntry? {
@@ -121,7 +132,7 @@ struct TombstoneTable: Sendable {
         outdated?.insert(erasure.entity)
         // The id may have been erased before, and used again.
         var all = requests.removeValue(forKey: erasure.entity) ?? ErasedRequests()
-        all.keys.formUnion(erasure.keys + exchange(&nextKeys.hashes, with: []))
+        all.keys.insertSorted(erasure.keys + exchange(&nextKeys.hashes, with: []))
         if let request = erasure.request {
             useRows()
             all.erasures[request] = ErasureEntry(index: index, term: term, revision: erasure.revision)
@@ -150,7 +161,7 @@ struct TombstoneTable: Sendable {
         let (end, isLast) = first.addingReportingOverflow(UInt64.max / UInt64(erased.count / count + 1))
         var room = keysMax
         let found = erased.keys.filter { $0 >= first && (isLast || $0 < end) }.sorted().map(row).map { row in
-            let keys = row.requests.keys.count <= room ? row.requests.keys.sorted() : []
+            let keys = row.requests.keys.count <= room ? row.requests.keys : []
             room -= keys.count
             return ErasedEntity(
                 entity: String(row.entity, radix: 16), revision: row.revision, keys: keys.map { String($0, radix: 16) },
@@ -179,6 +190,7 @@ struct TombstoneTable: Sendable {
         outdated = []
         var rest = TombstoneTable()
         (rest.pepper, rest.nextKeys, rest.hasBlanks, rest.rowCount) = (pepper, nextKeys, hasBlanks, erased.count)
+        rest.isChecked = true
         return rest
     }
 
@@ -210,6 +222,7 @@ extension TombstoneTable: Codable {
         var graves: [String: Tombstone]?
         var rows: Int?
         var nextKeys: KeyHashes?
+        var checked: Bool?
 
         struct Tombstone: Codable {
             var revision: UInt64
@@ -222,27 +235,72 @@ extension TombstoneTable: Codable {
         let stored = try Stored(from: decoder)
         self.init()
         (pepper, rowCount, nextKeys) = (stored.pepper, stored.rows, stored.nextKeys ?? KeyHashes())
+        isChecked = stored.checked ?? false
         insert(
             try (stored.graves ?? [:]).map { name, tombstone in
                 guard let entity = UInt64(name, radix: 16) else { throw MalformedBytes("“\(name)” is not a hash") }
                 return TombstoneRow(
                     entity: entity, revision: tombstone.revision, index: LogIndex(tombstone.index),
-                    requests: ErasedRequests(keys: Set(tombstone.keys)))
+                    requests: ErasedRequests(keys: Set(tombstone.keys).sorted()))
             })
     }
 
     func encode(to encoder: any Encoder) throws {
         var stored = Stored(pepper: pepper, rows: rowCount, nextKeys: nextKeys.hashes.isEmpty ? nil : nextKeys)
+        if isChecked, rowCount != nil { stored.checked = true }
         if rowCount == nil {
             let graves = erased.keys.map(row).map { row in
                 (
                     String(row.entity, radix: 16),
                     Stored.Tombstone(
-                        revision: row.revision, keys: row.requests.keys.sorted(), index: row.index.rawValue)
+                        revision: row.revision, keys: row.requests.keys, index: row.index.rawValue)
                 )
             }
             stored.graves = Dictionary(uniqueKeysWithValues: graves)
         }
         try stored.encode(to: encoder)
+    }
+}
+
+extension ShardCheckpoint {
+    /// The key of the hashes, if a journal with this meta value may still have entries of entities that it has erased.
+    package static func pepperOfUncheckedErasures(in meta: [UInt8]) -> UniqueID? {
+        guard let table = try? ShardMeta(json: meta).tombstones, table.rowCount != nil, !table.isChecked else {
+            return nil
+        }
+        return table.pepper
+    }
+
+    /// The meta value once the journal has overwritten those entries.
+    package static func withCheckedErasures(_ meta: [UInt8]) -> [UInt8] {
+        guard var parsed = try? ShardMeta(json: meta), !parsed.tombstones.isChecked else { return meta }
+        parsed.tombstones.isChecked = true
+        return parsed.json()
+    }
+}
+
+/// An ascending array without duplicates, used as a set.
+extension Array where Element: Comparable {
+    func containsSorted(_ element: Element) -> Bool {
+        var low = 0
+        var high = count
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle] < element { low = middle + 1 } else { high = middle }
+        }
+        return low < count && self[low] == element
+    }
+
+    /// - Complexity: linear if `others` are ascending too.
+    mutating func insertSorted(_ others: [Element]) {
+        guard !others.isEmpty else { return }
+        self += others
+        sort()
+        var kept = 1
+        for position in 1..<count where self[position] != self[kept - 1] {
+            self[kept] = self[position]
+            kept += 1
+        }
+        removeLast(count - kept)
     }
 }

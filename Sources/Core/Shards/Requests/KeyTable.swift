@@ -135,13 +135,14 @@ struct KeyTable: Sendable {
         forget()
     }
 
-    /// Forgets the keys of entities that `isErased` names. They are still counted, as the count decides when keys are
-    /// forgotten.
-    mutating func erase(where isErased: ([UInt8]) -> Bool) {
-        for key in answers.keys where isErased(key.entity) { answers[key] = nil }
-        saved.removeAll { isErased($0.entity) }
-        unsaved.removeAll { isErased($0.entity) }
-        saving.removeAll { isErased($0.entity) }
+    /// Forgets the keys of erased entities. They are still counted, as the count decides when keys are forgotten.
+    /// - Parameter erasure: the entry that has erased an entity, if any. Later keys stay.
+    mutating func erase(before erasure: ([UInt8]) -> LogIndex?) {
+        func isErased(_ row: KeyRow) -> Bool { erasure(row.entity).map { row.reply.index < $0 } ?? false }
+        for key in answers.keys where erasure(key.entity) != nil { answers[key] = nil }
+        saved.removeAll(where: isErased)
+        unsaved.removeAll(where: isErased)
+        saving.removeAll(where: isErased)
     }
 
     /// The shard has reached `age`: forgets keys that are due.

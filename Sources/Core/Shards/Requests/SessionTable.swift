@@ -149,13 +149,15 @@ struct SessionTable: Sendable {
 
 extension SessionTable {
     /// Erases the answers of these entries.
-    mutating func erase(_ entries: Set<LogIndex>) {
-        for position in positions.values.sorted() {
-            for offset in sessions[position].replies.indices
-            where entries.contains(sessions[position].replies[offset].reply.index) {
+    /// - Parameter entries: ascending.
+    mutating func erase(_ entries: [LogIndex]) {
+        guard !entries.isEmpty else { return }
+        func isErased(_ reply: NumberedReply) -> Bool { entries.containsSorted(reply.reply.index) }
+        for position in positions.values.filter({ sessions[$0].replies.contains(where: isErased) }).sorted() {
+            for offset in sessions[position].replies.indices where isErased(sessions[position].replies[offset]) {
                 sessions[position].replies[offset].reply.blank()
-                markChanged(position)
             }
+            markChanged(position)
         }
     }
 

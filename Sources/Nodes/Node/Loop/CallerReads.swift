@@ -49,11 +49,12 @@ final class CallerReads {
                 committed: through, bytesMax: EntityHistory.pageBytesMax, isWanted: ticket.isWanted
             ) { completion($0.map { EventPage.response($0, limit: limit, through: through, as: read.form) }) }
         case .feed(let selection):
-            journal.feed(group, selection, through: through, as: read.form, isWanted: ticket.isWanted) {
-                answer($0.map(Response.document))
-            }
+            journal.feed(
+                group, selection, through: through, as: read.form, stale: read.stale, isWanted: ticket.isWanted
+            ) { answer($0.map(Response.document)) }
         case .traces(let entity):
-            journal.traces(group, of: entity, through: through) { result in
+            journal.traces(group, of: entity, through: through, pepper: read.pepper, isWanted: ticket.isWanted) {
+                result in
                 if case .failure(let error) = result { answer(.failure(error)) } else { traces(result) }
             }
         case .list(let selection, let changed, let quarantined):

@@ -211,11 +211,12 @@ extension JournalFile {
     }
 
     /// Makes a checkpoint the group's newest one.
-    func complete(_ point: SnapshotPoint, _ state: ShardCheckpoint, of group: StoredGroup, _ replica: Int64)
-        throws(JournalError)
-    {
+    func complete(
+        _ point: SnapshotPoint, _ state: ShardCheckpoint, of group: StoredGroup, _ replica: Int64,
+        names: NameSearch? = nil
+    ) throws(JournalError) {
         try CheckpointRow(point, state).write(replica, with: statements.replaceCheckpoint)
-        for scrub in state.scrubs { try self.scrub(scrub, of: group) }
+        try scrub(state.scrubs, of: group, names)
         group.base = LogPoint(point)
         group.commit = max(group.commit, point.index)
         // Recovery treats a commit index before the checkpoint as damage.
@@ -276,7 +277,9 @@ extension JournalFile {
         touch(group)
         try write(state, of: fresh)
         KillPoint.pass(.install)
-        try CheckpointRow(point, state).write(fresh, with: statements.replaceCheckpoint)
+        let row = CheckpointRow(point, state)
+        try row.write(fresh, with: statements.replaceCheckpoint)
+        try scheduleCheck(of: fresh, meta: row.meta)
     }
 
     /// Drops the entries that the checkpoint replaces. `reclaim` deletes them a few at a time.

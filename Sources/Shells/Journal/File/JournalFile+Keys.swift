@@ -96,54 +96,53 @@ extension JournalFile {
         return true
     }
 
-    /// Deletes the newest of an erased entity's keys that are left, with their hashes.
-    /// - Parameter budget: in deleted rows; looking at a block and writing it count, too.
-    func eraseKeys(of scrub: inout UnfinishedScrub, budget: Int) throws(JournalError) {
-        let replica = scrub.replica
+    /// Deletes the newest of the erased entities' keys that are left, with their hashes.
+    /// - Parameter budget: as in `ScrubCost`.
+    func eraseKeys(of pass: inout ScrubPass, _ budget: inout Int) throws(JournalError) {
+        guard pass.keysBefore > .zero else { return }
+        let replica = pass.replica
         let row = try connection.prepare(
             KeyBlock.selectEntities + " WHERE replica = \(replica) AND last_index < ?1 ORDER BY last_index DESC LIMIT 1"
         )
+        defer { row.reset() }
         // The block that has `keysBefore` may end after it.
         var end =
             try connection.integer(
-                "SELECT min(last_index) + 1 FROM key_hashes WHERE replica = \(replica) AND last_index >= \(scrub.keysBefore)"
-            ).map { LogIndex(UInt64($0)) } ?? scrub.keysBefore
-        var spent = 0
-        while scrub.keysBefore > .zero {
+                "SELECT min(last_index) + 1 FROM key_hashes WHERE replica = \(replica) AND last_index >= \(pass.keysBefore)"
+            ).map { LogIndex(UInt64($0)) } ?? pass.keysBefore
+        while true {
             row.bind(1, end.rawValue)
-            guard try row.step() else { return scrub.keysBefore = .zero }
+            guard try row.step() else { return pass.keysBefore = .zero }
             end = LogIndex(row.unsigned(0))
             // Each slice gets further than the one before.
-            guard spent < budget || end.next >= scrub.keysBefore else {
-                row.reset()
-                return scrub.keysBefore = end.next
-            }
-            let isMentioned = KeyBlock.mentions(scrub.segmentHash, row)
+            guard budget > 0 || end.next >= pass.keysBefore else { return pass.keysBefore = end.next }
+            let isMentioned = pass.hashes.occur(in: row.borrowed(1))
             row.reset()
-            spent += 8
-            if isMentioned { spent += try eraseKeys(of: scrub, in: KeyBlock(endingAt: end, replica, connection)) }
+            budget -= ScrubCost.block
+            if isMentioned { budget -= try eraseKeys(of: pass, in: KeyBlock(endingAt: end, replica, connection)) }
         }
     }
 
-    /// - Returns: the cost, in deleted rows.
-    private func eraseKeys(of scrub: UnfinishedScrub, in block: KeyBlock) throws(JournalError) -> Int {
-        let place = "FROM key_answers WHERE replica = \(scrub.replica) AND log_index = ?1"
-        let (find, delete) = (
-            try connection.prepare("SELECT entity " + place), try connection.prepare("DELETE " + place)
-        )
+    /// - Returns: the cost.
+    private func eraseKeys(of pass: ScrubPass, in block: KeyBlock) throws(JournalError) -> Int {
+        let place = "FROM key_answers WHERE replica = \(pass.replica) AND log_index = ?1"
+        let find = try connection.prepare("SELECT entity " + place)
+        let delete = try connection.prepare("DELETE " + place)
         var rest = KeyBlock(last: block.last, keys: [])
+        var cost = ScrubCost.decodedBlock
         for key in block.keys {
             var isErased = false
-            if key.entity == scrub.segmentHash, key.index < scrub.keysBefore {
+            if pass.hashes.contains(key.entity) {
                 find.bind(1, key.index.rawValue)
-                isErased = try find.step() && scrub.isOf(find.bytes(0))
+                if try find.step(), let scrub = pass.row(of: find.bytes(0)) { isErased = key.index < scrub.keysBefore }
                 find.reset()
+                cost += isErased ? ScrubCost.deletedRow : 1
             }
             if isErased { try delete.run([.unsigned(key.index.rawValue)]) } else { rest.keys.append(key) }
         }
-        guard rest.keys.count < block.keys.count else { return 0 }
-        try rest.write(scrub.replica, connection)
-        return 32 + block.keys.count - rest.keys.count
+        guard rest.keys.count < block.keys.count else { return cost }
+        try rest.write(pass.replica, connection)
+        return cost + ScrubCost.changedBlock
     }
 
     /// What a start needs to know of a replica's keys.

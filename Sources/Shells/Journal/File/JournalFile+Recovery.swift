@@ -28,11 +28,23 @@ extension JournalFile {
         for number in recovering.active { try check(recovering, number) }
         try connection.execute("COMMIT")
         hasRecovered = true
+        try scheduleChecks(recovering)
         return Recovery(
             identity: identity, peers: peers, groups: recovering.active.map { recovering.groups[$0]!.recovered },
             tombstones: replicas.values.filter { $0.replica == nil }
                 .map { Tombstone(group: $0.group, term: $0.term, vote: $0.vote, promised: $0.promised) }
                 .sorted { $0.group < $1.group })
+    }
+
+    private func scheduleChecks(_ recovering: Recovering) throws(JournalError) {
+        let unchecked = recovering.groups.filter { _, group in
+            !group.shard.tombstones.isEmpty
+                && ShardCheckpoint.pepperOfUncheckedErasures(in: group.checkpoint.meta) != nil
+        }
+        guard !unchecked.isEmpty else { return }
+        try transaction { () throws(JournalError) in
+            for (replica, group) in unchecked { try scheduleCheck(of: replica, meta: group.checkpoint.meta) }
+        }
     }
 
     /// Damage that no checksum shows: rows whose group is gone, and numbers that only say where a row belongs.

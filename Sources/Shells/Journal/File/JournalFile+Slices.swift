@@ -5,7 +5,8 @@ import HoldfastShards
 
 /// Writes a large checkpoint in slices, so that no batch waits for all of it.
 ///
-/// 1. Slices put its states into `staged_states`, and its keys into `key_answers`. Readers ignore both.
+/// 1. Slices find the ids of the entities that it erases. They put its states into `staged_states`, and its keys into
+///    `key_answers`. Readers ignore both.
 /// 2. One transaction writes the rest and completes it. From then on readers prefer the staged states.
 /// 3. Slices move them into `entities`.
 ///
@@ -75,7 +76,9 @@ extension JournalFile {
     /// Does the next step, or a part of it with at most this many rows.
     private func advance(_ checkpoint: SlicedCheckpoint, rows: Int) throws(JournalError) {
         let (replica, entities, keys) = (checkpoint.replica, checkpoint.state.entities, checkpoint.state.keys)
-        if !checkpoint.unstaged.isEmpty {
+        if !checkpoint.names.isDone {
+            try checkpoint.names.step(in: checkpoint.group, of: self, rows: 2 * options.scrubRowsMax)
+        } else if !checkpoint.unstaged.isEmpty {
             let insert = try connection.prepare(StateRows.stageEntity)
             for index in checkpoint.unstaged.prefix(rows) {
                 try StateRows.write(entities[index], replica, with: insert)
@@ -105,7 +108,7 @@ extension JournalFile {
         try statements.deleteKeys.run([.integer(replica), .unsigned(forgotten.rawValue)])
         if forgotten > .zero { forgottenKeys[replica] = forgotten }
         try writeResidentRows(of: checkpoint.state, replica)
-        try complete(checkpoint.point, checkpoint.state, of: checkpoint.group, replica)
+        try complete(checkpoint.point, checkpoint.state, of: checkpoint.group, replica, names: checkpoint.names)
         try StagedCheckpointRow(replica: replica, isComplete: true).write(connection)
         checkpoint.isComplete = true
     }
@@ -144,11 +147,13 @@ final class SlicedCheckpoint {
     /// The written keys, which `key_hashes` lists once the checkpoint is complete.
     var unlisted: [KeyBlock.Key] = []
     var isComplete = false
+    var names: NameSearch
 
     init(_ number: UInt64, of group: StoredGroup, _ replica: Int64, _ point: SnapshotPoint, _ state: ShardCheckpoint) {
         (self.number, self.group, self.replica, self.point, self.state) = (number, group, replica, point, state)
         unstaged = StateRows.order(of: state.entities)[...]
         unmoved = unstaged
+        names = NameSearch(state.scrubs)
     }
 
     var rowCount: Int { state.entities.count + state.keys.count }

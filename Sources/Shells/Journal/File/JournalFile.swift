@@ -67,6 +67,9 @@ public final class JournalFile {
     var discardsHaveErasedData: Bool
     /// Whether the table `scrubs` may have rows.
     var hasScrubs: Bool
+    /// The pass over some of them that is under way, and the replica whose turn it was last.
+    var scrubPass: ScrubPass?
+    var lastScrubbedReplica: Int64 = 0
     /// Replicas whose forgotten keys, through this entry, are not all deleted yet.
     var forgottenKeys: [Int64: LogIndex] = [:]
     var wipeTriedAt: Int64 = 0

@@ -3,9 +3,9 @@ package import HoldfastEntities
 public import HoldfastPrimitives
 package import HoldfastProtocol
 import HoldfastRaft
-public import HoldfastShards
+package import HoldfastShards
 
-/// Reads events: an entity's history, a shard's feed, and the entries that an erasure must overwrite.
+/// Reads events: an entity's history and a shard's feed.
 extension JournalReader {
     /// An entity's committed events with revisions above `after`, oldest first, at most `limit`.
     ///
@@ -246,12 +246,14 @@ extension JournalReader {
     /// - Parameters:
     ///   - through: the last entry to read; it must be committed.
     ///   - form: the form in which to show events; nil: as they are stored.
+    ///   - stale: has the erasures that the journal does not know yet.
     /// - Throws: `.corrupt` if an entry's checksum is wrong.
     /// - Complexity: the entries of the returned events; with a filter that matches few events,
     ///   `EventSelection.pageBytesMax` bytes of entries.
-    package func feed(_ id: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventUpcaster? = nil)
-        throws(JournalError) -> [UInt8]
-    {
+    package func feed(
+        _ id: GroupID, _ selection: EventSelection, through: LogIndex, as form: EventUpcaster? = nil,
+        stale: StaleStates = StaleStates()
+    ) throws(JournalError) -> [UInt8] {
         let start: LogCursor
         switch selection.start {
         case .after(let cursor): start = cursor
@@ -265,7 +267,7 @@ extension JournalReader {
         var walk = FeedWalk(selection, from: start, as: form)
         var bytes = 0
         let term = try forEachEntry(id, from: start.index.next, through: through) { entry in
-            walk.take(entry)
+            walk.take(stale.blankingErased(entry))
             bytes += entry.payload.count
             return !walk.isFull && bytes < bytesMax
         }
@@ -287,55 +289,6 @@ extension JournalReader {
             let point = try group(id)?.beforeFirst
             return LogCursor(index: point?.index ?? .zero, term: point?.term ?? .zero)
         }
-    }
-
-    // MARK: Erasure
-
-    /// A shard's entries that name an entity, and their request keys. Of a long history only the newest entries.
-    ///
-    /// - Throws: `.corrupt` if an entry's checksum is wrong.
-    /// - Complexity: as `events`, plus the keys.
-    public func traces(_ id: GroupID, of entity: [UInt8], through: LogIndex) throws(JournalError) -> ShardMachine.Traces
-    {
-        try reading(findsEntries: true) { () throws(JournalError) in
-            guard let group = try group(id), let replica = group.replica else {
-                return ShardMachine.Traces(through: through.rawValue, entries: [], keys: [], first: .zero)
-            }
-            // Keys outlive their entries, whether those are trimmed or not listed.
-            var (entries, keys): ([LogIndex], [[UInt8]]) = ([], try self.keys(of: entity, replica))
-            let checkpoint = try checkpointRow(replica).point.index
-            // Reading what an earlier erasure is still overwriting would hold the WAL until that has ended.
-            let start = log.scrubs.filter { $0.replica == replica && $0.isOf(entity) }.map(\.before).reduce(
-                group.first, max)
-            let isComplete = try log.forEachRecord(of: entity, in: replica, start..<max(start, through.next)) {
-                index, record in
-                entries.append(index)
-                if index > checkpoint, case .key(let key)? = record.request { keys.append(key) }
-                return index > checkpoint || entries.count < options.listedEntriesMax
-            }
-            let first = isComplete ? group.first : entries.last ?? group.first
-            if !isComplete { entries += try answeredEntries(of: entity, in: replica, group.first..<first) }
-            return ShardMachine.Traces(
-                through: through.rawValue, entries: entries.sorted().map(\.rawValue), keys: keys, first: first)
-        }
-    }
-
-    /// An entity's entries whose answers the sessions of the checkpoint still have. Only a list in the erasure lets all
-    /// replicas blank the same answers.
-    private func answeredEntries(of entity: [UInt8], in replica: Int64, _ range: Range<LogIndex>) throws(JournalError)
-        -> [LogIndex]
-    {
-        var answered: [LogIndex] = []
-        let row = try connection.prepare("SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
-        while try row.step() {
-            answered += try StateRows.session(row).replies.map(\.reply.index).filter(range.contains)
-        }
-        var own: [LogIndex] = []
-        for index in answered.sorted() {
-            guard let entry = try log.entry(replica, index) else { continue }
-            if (try? EntryRecord(encoded: entry.payload))?.entity == entity { own.append(index) }
-        }
-        return own
     }
 }
 

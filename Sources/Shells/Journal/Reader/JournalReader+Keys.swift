@@ -18,7 +18,7 @@ extension JournalReader {
         var indexes = candidates ?? []
         if candidates == nil {
             let hash = KeyIndex.hash(entity: entity, key: key)
-            try forEachListedKey(of: entity, replica) { listed in
+            try forEachListedKey(of: EntityHashes(of: [entity]), replica) { listed in
                 if listed.hash == hash { indexes.insert(listed.index, at: 0) }
                 return true
             }
@@ -29,19 +29,27 @@ extension JournalReader {
         return unlisted
     }
 
-    /// An entity's keys; of very many only the newest.
-    /// - Complexity: reads up to 4 bytes for each key of the replica.
-    func keys(of entity: [UInt8], _ replica: Int64) throws(JournalError) -> [[UInt8]] {
-        var keys: [[UInt8]] = []
-        let forgotten = try checkpointRow(replica).keysForgottenThrough
-        try forEachListedKey(of: entity, replica) { key throws(JournalError) in
+    /// The keys of some entities; of an entity with very many only the newest.
+    /// - Complexity: reads up to 4 bytes for each key of the replica, once for all entities.
+    func keys(of entities: Set<[UInt8]>, after forgotten: LogIndex, _ replica: Int64) throws(JournalError)
+        -> [[UInt8]: [[UInt8]]]
+    {
+        guard !entities.isEmpty else { return [:] }
+        var keys: [[UInt8]: [[UInt8]]] = [:]
+        var open = entities
+        try forEachListedKey(of: EntityHashes(of: entities), replica) { key throws(JournalError) in
             guard key.index > forgotten else { return false }
-            if let found = try keyAnswer(at: key.index, replica), found.entity == entity { keys.append(found.key) }
-            return keys.count < options.listedKeysMax
+            guard let found = try keyAnswer(at: key.index, replica), open.contains(found.entity) else { return true }
+            keys[found.entity, default: []].append(found.key)
+            if keys[found.entity]?.count == options.listedKeysMax { open.remove(found.entity) }
+            return !open.isEmpty
         }
         let row = try connection.prepare(
-            "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1", [.text(entity)])
-        while keys.count < options.listedKeysMax, try row.step() { keys.append(row.bytes(0)) }
+            "SELECT request_key FROM request_keys WHERE replica = \(replica) AND entity = ?1 LIMIT ?2")
+        for entity in open {
+            row.bind([.text(entity), .integer(Int64(options.listedKeysMax - keys[entity, default: []].count))])
+            while try row.step() { keys[entity, default: []].append(row.bytes(0)) }
+        }
         return keys
     }
 
@@ -62,12 +70,9 @@ extension JournalReader {
             query += try withoutStagedKeys(of: replica)
         }
         let row = try connection.prepare(query + " ORDER BY log_index")
-        let erased = Set(log.scrubs.map(\.segmentHash))
         while try row.step() {
             let key = try StateRows.key(row, replica)
-            let mayBeErased =
-                !erased.isEmpty && erased.contains(key.entity.withUnsafeBytes { JournalRow.entityHash($0) })
-            if !mayBeErased || !isBeingErased(key, replica) { body(key) }
+            if try !isErased(key, replica) { body(key) }
         }
     }
 
@@ -103,16 +108,17 @@ extension JournalReader {
 
     /// The newest first, while `body` returns true. Also passes keys of other entities with the same hash.
     private func forEachListedKey(
-        of entity: [UInt8], _ replica: Int64, _ body: (KeyBlock.Key) throws(JournalError) -> Bool
+        of hashes: EntityHashes, _ replica: Int64, _ body: (KeyBlock.Key) throws(JournalError) -> Bool
     ) throws(JournalError) {
         guard statements.keyAnswer != nil else { return }
-        let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
         let list = try connection.prepare(
             KeyBlock.selectEntities + " WHERE replica = \(replica) ORDER BY last_index DESC")
         while try list.step() {
-            guard KeyBlock.mentions(hash, list) else { continue }
+            guard hashes.occur(in: list.borrowed(1)) else { continue }
             let block = try KeyBlock(endingAt: LogIndex(list.unsigned(0)), replica, connection)
-            for key in block.keys.reversed() where key.entity == hash { guard try body(key) else { return } }
+            for key in block.keys.reversed() where hashes.contains(key.entity) {
+                guard try body(key) else { return }
+            }
         }
     }
 
@@ -123,10 +129,10 @@ extension JournalReader {
         defer { row.reset() }
         guard try row.step() else { return nil }
         let key = try StateRows.key(row, replica)
-        return isBeingErased(key, replica) ? nil : key
+        return try isErased(key, replica) ? nil : key
     }
 
-    private func isBeingErased(_ key: KeyRow, _ replica: Int64) -> Bool {
-        log.scrubs.contains { $0.replica == replica && key.reply.index < $0.keysBefore && $0.isOf(key.entity) }
+    private func isErased(_ key: KeyRow, _ replica: Int64) throws(JournalError) -> Bool {
+        try log.erased?.contain(key, in: replica) ?? false
     }
 }

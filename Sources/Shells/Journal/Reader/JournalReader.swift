@@ -45,6 +45,7 @@ public final class JournalReader {
         self.index = index ?? PositionIndex()
         ownsIndex = index == nil
         log = try LogLookup(connection, self.index)
+        log.erased = try ErasedRows(connection, mayBeUnchecked: ownsIndex)
         statements = try ReaderStatements(connection)
     }
 
@@ -68,7 +69,7 @@ public final class JournalReader {
             while true {
                 if !ownsIndex { log.index = index.pinned() }
                 // SQLite chooses what a transaction sees at its first statement, and the index must be of that moment.
-                if let scrubs = statements.scrubs { log.scrubs = try UnfinishedScrub.all(scrubs) }
+                try log.erased?.begin()
                 guard index.hasMoved(since: log.index) else { break }
                 try statements.commit.run()
                 try statements.begin.run()
@@ -234,7 +235,6 @@ struct ReaderStatements {
     let entity: Statement
     let key: Statement
     /// These are nil for a file that no program with their tables has opened.
-    let scrubs: Statement?
     let keyAnswer: Statement?
     let stagedCheckpoint: Statement?
 
@@ -254,7 +254,6 @@ struct ReaderStatements {
             "SELECT \(try StateRows.entityColumns(connection)) FROM entities WHERE replica = ?1 AND entity = ?2")
         key = try connection.prepare(
             "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = ?1 AND entity = ?2 AND request_key = ?3")
-        scrubs = try connection.hasColumn("entity", in: "scrubs") ? try connection.prepare(UnfinishedScrub.select) : nil
         let answer = "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = ?1 AND log_index = ?2"
         keyAnswer = try connection.hasColumn("entity", in: "key_answers") ? try connection.prepare(answer) : nil
         stagedCheckpoint =

@@ -29,18 +29,6 @@ struct KeyBlock {
         keys.count < Self.countMax && key.index - (keys.first ?? key).index <= UInt32.max
     }
 
-    /// Whether the current row of `selectEntities` lists an entity with this hash.
-    static func mentions(_ entity: UInt32, _ row: Statement) -> Bool {
-        let bytes = row.borrowed(1)
-        var isFound = false
-        for position in 0..<bytes.count / 4 {
-            if bytes.loadUnaligned(fromByteOffset: 4 &* position, as: UInt32.self) == entity.littleEndian {
-                isFound = true
-            }
-        }
-        return isFound
-    }
-
     /// Replaces the row with the same `last`; deletes it if there are no keys.
     func write(_ replica: Int64, _ connection: Connection) throws(JournalError) {
         guard !keys.isEmpty else {

@@ -20,8 +20,8 @@ final class LogLookup {
     private let segmentFirst: Statement
     /// The last segment read, as entries are mostly read in order.
     private var cached: Segment?
-    /// A reader gets the entries of these entities as they will be once they are overwritten.
-    var scrubs: [UnfinishedScrub] = []
+    /// A reader gets these entries as they will be once they are overwritten. Nil for the writer.
+    var erased: ErasedRows?
 
     init(_ connection: Connection, _ index: PositionIndex) throws(JournalError) {
         self.connection = connection
@@ -73,18 +73,14 @@ final class LogLookup {
         guard var entry = JournalRow.entry(row) else {
             throw .corrupt(connection.path, "row \(position) of table `journal` is not a valid entry")
         }
-        if !scrubs.isEmpty, entry.type == .record, let record = try? EntryRecord(encoded: entry.payload),
-            isErased(record.entity, at: entry.index, in: replica),
+        if let erased, entry.type == .record, try erased.exist(in: replica),
+            let entity = entry.payload.withUnsafeBytes({ BorrowedRecord($0).map { Array($0.entity) } }),
+            entry.index < (try erased.entriesEnd(of: entity, in: replica)),
             let blank = BlankRecord.payload(erasing: entry.payload)
         {
             entry.payload = blank
         }
         return entry
-    }
-
-    /// Whether an entry of this entity is still to be overwritten.
-    func isErased(_ entity: [UInt8], at index: LogIndex, in replica: Int64) -> Bool {
-        scrubs.contains { $0.replica == replica && index < $0.before && $0.isOf(entity) }
     }
 
     /// The entry at `index`; nil if there is none.
@@ -114,59 +110,53 @@ final class LogLookup {
         return nil
     }
 
-    /// Calls `body` with an entity's records, newest first, until it returns false.
+    /// Calls `body` with an entity's records that the index by entity lists, newest first, until it returns false.
     ///
-    /// - Returns: whether it has seen all.
-    func forEachRecord(
-        of entity: [UInt8], in replica: Int64, _ range: Range<LogIndex>, _ body: (LogIndex, EntryRecord) -> Bool
-    ) throws(JournalError) -> Bool {
-        let end = try indexedEnd(replica, from: range.lowerBound)
-        let rest = min(end?.index ?? range.lowerBound, range.upperBound)..<range.upperBound
-        let hash = entity.withUnsafeBytes { JournalRow.entityHash($0) }
-        guard try forEachRecord(hash: hash, in: replica, rest, { $1.entity != entity || body($0, $1) }) else {
-            return false
-        }
-        guard let end, let entities else { return true }
-        let start = try positions(replica, from: range.lowerBound, limit: 1).first ?? 0
-        return try entities.forEachPosition(
-            of: entity, in: replica, min(start, end.position)..<end.position, isReversed: true
-        ) { position throws(JournalError) in
+    /// - Parameter end: the position from `indexedEnd`.
+    func forEachIndexedRecord(
+        of entity: [UInt8], in replica: Int64, _ range: Range<LogIndex>, before end: Int64,
+        _ body: (LogIndex, EntryRecord) -> Bool
+    ) throws(JournalError) {
+        try entities?.forEachPosition(of: entity, in: replica, 0..<end, isReversed: true) {
+            position throws(JournalError) in
             let entry = try indexedEntry(replica, at: position)
-            guard range.contains(entry.index), entry.type == .record,
+            guard entry.index >= range.lowerBound else { return false }
+            guard entry.index < range.upperBound, entry.type == .record,
                 let record = try? EntryRecord(encoded: entry.payload), record.entity == entity
             else { return true }
             return body(entry.index, record)
         }
     }
 
-    /// Calls `body` with the records whose entity has this hash, newest first, until it returns false.
+    /// Calls `body` with the records whose entities have these hashes, newest first, until it returns false.
     ///
     /// - Returns: whether it has seen all.
     /// - Complexity: four bytes of hash per entry in the range, plus the records.
     func forEachRecord(
-        hash: UInt32, in replica: Int64, _ range: Range<LogIndex>, _ body: (LogIndex, EntryRecord) -> Bool
+        of hashes: EntityHashes, in replica: Int64, _ range: Range<LogIndex>,
+        _ body: (LogIndex, EntryRecord) throws(JournalError) -> Bool
     ) throws(JournalError) -> Bool {
         // An entry may be found twice while it moves from the writer's index to a segment.
         var end = range.upperBound
         func visit(_ run: PositionIndex.Run) throws(JournalError) -> Bool {
-            for offset in run.positions.indices.reversed() where run.hashes[offset] == hash {
+            for offset in run.positions.indices.reversed() where hashes.contains(run.hashes[offset]) {
                 let index = run.first + offset
                 guard index >= range.lowerBound, index < end,
                     let entry = try entry(replica, index, at: run.positions[offset]), entry.type == .record,
                     let record = try? EntryRecord(encoded: entry.payload)
                 else { continue }
                 end = index
-                guard body(index, record) else { return false }
+                guard try body(index, record) else { return false }
             }
             return true
         }
-        if let run = index.run(replica), try !visit(run) { return false }
+        if let run = index.run(replica), run.first < end, try !visit(run) { return false }
         let segment = try connection.prepare(
             Segment.select + " WHERE replica = \(replica) AND first_index < ?1 ORDER BY first_index DESC",
             [.unsigned(range.upperBound.rawValue)])
         defer { segment.reset() }
         while try segment.step(), segment.unsigned(2) &+ segment.unsigned(3) > range.lowerBound.rawValue {
-            guard Segment.has(hash, segment) else { continue }
+            guard hashes.occur(in: segment.borrowed(5)) else { continue }
             guard try visit(Segment(segment).run) else { return false }
         }
         return true

@@ -227,6 +227,7 @@ final class Verifier {
         } catch {
             found.note(error)
         }
+        do throws(JournalError) { try reader.log.erased?.verify() } catch { found.note(error) }
         let row = try reader.connection.prepare(PeerRow.select)
         while try row.step() {
             do throws(JournalError) { _ = try PeerRow.read(row) } catch { found.note(error) }
@@ -311,7 +312,10 @@ final class Verifier {
             for case .erase in list { replay.noteErased(replica) }
         }
         guard !name.isEmpty else { return }
-        if !reader.log.scrubs.isEmpty, reader.log.isErased(Array(name), at: index, in: replica) {
+        // `readFile` reports a damaged row of `scrubs`.
+        if let erased = reader.log.erased, (try? erased.exist(in: replica)) == true,
+            let end = try? erased.entriesEnd(of: Array(name), in: replica), index < end
+        {
             return replay.noteErased(replica)
         }
         guard part.has(name) else { return }
