@@ -221,10 +221,15 @@ extension KindQuestions {
     package func progress(of receipt: ErasureReceipt, in shard: ShardID, patience: Duration) async throws(Failure)
         -> ErasureProgress
     {
+        try await progress(ofErasureAt: receipt.index, in: shard.number, patience: patience)
+    }
+
+    package func progress(ofErasureAt index: LogIndex, in shard: Int, patience: Duration) async throws(Failure)
+        -> ErasureProgress
+    {
         let end = ContinuousClock.now + patience
         while true {
-            let progress: ErasureProgress = try await response(shard.number, .erasureProgress(at: receipt.index))
-                .decoded()
+            let progress: ErasureProgress = try await response(shard, .erasureProgress(at: index)).decoded()
             guard !progress.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return progress }
             try? await Task.sleep(for: .milliseconds(20))
         }

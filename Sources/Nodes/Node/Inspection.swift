@@ -146,7 +146,7 @@ extension ClusterAccess {
 }
 
 extension KindQuestions {
-    fileprivate func erasures(in shard: Int) async throws(Failure) -> (pepper: UniqueID?, [ErasedEntity]) {
+    func erasures(in shard: Int) async throws(Failure) -> (pepper: UniqueID?, erased: [ErasedEntity]) {
         var (erased, next): ([ErasedEntity], UInt64?) = ([], 0)
         var pepper: UniqueID?
         while let first = next {

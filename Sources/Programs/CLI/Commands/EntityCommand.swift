@@ -15,7 +15,7 @@ struct EntityGroup: AsyncParsableCommand {
         subcommands: [
             EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityAggregate.self,
             EntityTimers.self, EntityRebuild.self,
-            EntityErase.self, EntityLoad.self,
+            EntityErase.self, EntityErasure.self, EntityLoad.self,
         ])
 }
 

@@ -29,6 +29,7 @@ def erase(life: Life) -> None:
     sent = time.monotonic()
     erased = life.cluster.operate("entity erase", *account, "--yes", "--wait")
     life.customers.note_erasure(account, erased.json, sent)
+    life.cluster.operate("entity erasure", *account, "--wait")
     claims.nothing_is_left_of(life, account)
 
 
