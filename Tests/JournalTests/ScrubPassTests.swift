@@ -146,9 +146,12 @@ import Testing
             state.slicingNumber = 1
         }
         #expect(try file.slicedThrough == 0 && count("entities") == gone.count)
-        var slices = 0
-        while try file.writeSlice() { slices += 1 }
-        #expect(file.slicedThrough == 1 && slices < 10)
+        let group = file.active(group1)
+        var search = NameSearch(scrubs)
+        for _ in 0..<Self.count / 50 { try search.step(in: group, of: file, rows: 50) }
+        #expect(search.isDone && search.names.count == gone.count)
+        try file.finishSlicedCheckpoint(of: try #require(group.replica))
+        #expect(file.slicedThrough == 1)
         try expectOnlyKept()
     }
 
