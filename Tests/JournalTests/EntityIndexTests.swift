@@ -118,17 +118,6 @@ import Testing
         #expect(try problems(log.folder) == [])
     }
 
-    @Test func `the index takes no transactions of its own while batches keep it up to date`() throws {
-        let log = try IndexedLog()
-        try log.append(names(30))
-        try log.append(names(6))
-        let frames = log.file.connection.walFrames
-        #expect(try log.file.continueIndex())
-        #expect(log.file.connection.walFrames == frames)
-        #expect(try log.file.continueIndex())
-        #expect(log.file.connection.walFrames > frames)
-    }
-
     @Test func `the index waits while the disk is nearly full`() throws {
         let log = try IndexedLog(isAllowed: false)
         try log.append(names(50))
@@ -138,7 +127,8 @@ import Testing
         options.reserveBytes = free
         let (file, _) = try JournalFile.opened(log.folder, options)
         file.mayUseNewestSchema = true
-        #expect(try !file.continueIndex())
+        while try file.maintain(after: nil) || file.reclaim() {}
+        #expect(file.dueJobs == [.index])
         try file.close()
     }
 
@@ -160,7 +150,7 @@ import Testing
                 if round == 60 { try log.trim(before: LogIndex(50)) }
             }
         }
-        while try indexed.file.continueIndex() {}
+        while try indexed.file.step(.index) {}
         let readers = try [indexed, plain].map { try JournalReader(path: $0.file.path, index: $0.file.index) }
         let end = indexed.last.index
         #expect(try #require(try readers[0].log.indexedEnd(1, from: .zero)).index > LogIndex(400))
@@ -266,7 +256,7 @@ import Testing
         let log = try IndexedLog(options, isAllowed: false)
         for round in 0..<20 { try log.append(["alice", "a\(round)", "bob", "z\(round)"]) }
         log.file.mayUseNewestSchema = true
-        for _ in 0..<steps { _ = try log.file.continueIndex() }
+        for _ in 0..<steps { _ = try log.file.step(.index) }
         if isKilled { try log.restart() }
         log.file.mayUseNewestSchema = !isKilled
         let (name, pepper) = (Array("alice".utf8), UniqueID(high: 5, low: 6))

@@ -33,7 +33,7 @@ final class FaultyDisk: FileSystem, @unchecked Sendable {
 
     let name = "faulty-\(UUID().uuidString)"
     private let disk: OpaquePointer
-    private let free = Mutex(UInt64.max)
+    private let capacity = Mutex(Int.max)
     private let hasDescriptors = Mutex(true)
 
     init() { disk = faulty_disk_create(name) }
@@ -90,7 +90,8 @@ final class FaultyDisk: FileSystem, @unchecked Sendable {
 
     var unsyncedBytes: Int { Int(faulty_disk_unsynced(disk)) }
 
-    func setFreeBytes(_ count: UInt64) { free.withLock { $0 = count } }
+    /// Only changes `freeBytes`: what the journal's file and WAL leave of these bytes.
+    func setCapacity(_ bytes: Int) { capacity.withLock { $0 = bytes } }
 
     // MARK: Looking
 
@@ -168,5 +169,8 @@ final class FaultyDisk: FileSystem, @unchecked Sendable {
 
     func isWritable(_ path: String) -> Bool { true }
     func limitToOwner(_ path: String) throws(JournalError) {}
-    func freeBytes(_ path: String) -> UInt64? { free.withLock { $0 } }
+    func freeBytes(_ path: String) -> UInt64? {
+        let used = ["/journal.db", "/journal.db-wal"].compactMap { size(path + $0) }.reduce(0, +)
+        return UInt64(clamping: capacity.withLock { $0 } - used)
+    }
 }

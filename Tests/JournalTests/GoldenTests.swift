@@ -78,7 +78,7 @@ import Testing
                 $0.commit(group1, LogIndex(6))
                 $0.retireGroup(GroupID(2))
             })
-        while try file.continueIndex() {}
+        while try file.step(.index) {}
         try file.close()
     }
 

@@ -63,6 +63,7 @@ private struct SlicingLives {
     private mutating func live() throws {
         var options = disk.options
         (options.walIdleBytes, options.walBytesMax) = (40 << 10, 256 << 10)
+        options.rowsPerStep = 6
         activity = .opening
         if lives % 4 == 0 { disk.fail(at: .random(in: 1...6, using: &generator), of: .syncs, isLasting: true, .dead) }
         let file = try JournalFile.open(directory: folder.path, options: options)
@@ -105,7 +106,7 @@ private struct SlicingLives {
         } else if Bool.random(using: &generator) {
             try file.write(history.entries(.random(in: 1...4, using: &generator)))
         } else {
-            _ = try file.writeSlice()
+            _ = try file.step(.checkpoint)
         }
         durable = (history.log.last.index, file.sliced.isEmpty ? history.newest : durable.checkpoint)
         // A copy begins some commits after its request, so that it does not reach the WAL's end.

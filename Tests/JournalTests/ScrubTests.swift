@@ -267,7 +267,7 @@ extension ShardCheckpoint {
         _ = try file.copyWAL(isIdle: true)
         let changes = disk.changes
         #expect((disk.size(wal)! > long) == (number != nil))
-        file.wipeTriedAt = 0
+        file.scheduler.walHistory.wipeTriedAt = nil
         _ = try file.copyWAL(isIdle: true)
         #expect(disk.size(wal)! < long && !file.walHasErasedData)
         try file.close()

@@ -87,6 +87,8 @@ struct CheckpointHistory {
 
     /// A journal with a checkpoint of `old`, in which one of `new` has begun.
     private func begun(_ options: JournalOptions = JournalOptions()) throws -> (JournalFile, CheckpointHistory) {
+        var options = options
+        options.rowsPerStep = 13
         let file = try JournalFile.withGroup(folder, options)
         var history = CheckpointHistory()
         try file.write(history.change(old, inSlices: false))
@@ -133,7 +135,7 @@ struct CheckpointHistory {
         repeat {
             seen.append(try expectWhole(history))
             #expect(file.slicedThrough == 0 || file.sliced.isEmpty)
-        } while try file.writeSlice()
+        } while try file.step(.checkpoint)
         #expect(seen == seen.sorted() && seen.count { $0 == 60 } > 10 && seen.count { $0 == 160 } > 5, "\(seen)")
         #expect(file.slicedThrough == 1)
         try expectNothingStaged()
@@ -143,7 +145,7 @@ struct CheckpointHistory {
     @Test(arguments: [(3, 60), (12, 60), (19, 160)])
     func `a start drops an incomplete checkpoint, and finishes a complete one`(slices: Int, index: UInt64) throws {
         var (file, history) = try begun()
-        for _ in 0..<slices { #expect(try file.writeSlice()) }
+        for _ in 0..<slices { #expect(try file.step(.checkpoint)) }
         #expect(try folder.rows("SELECT count(*) > 0 FROM staged_states") == ["1"])
         file.kill()
         (file, _) = try JournalFile.opened(folder)
@@ -169,7 +171,7 @@ struct CheckpointHistory {
 
     @Test(arguments: [3, 12, 19]) func `no staged row keeps an erased state`(slices: Int) throws {
         var (file, history) = try begun()
-        for _ in 0..<slices { _ = try file.writeSlice() }
+        for _ in 0..<slices { _ = try file.step(.checkpoint) }
         let (name, pepper) = (Array("e101".utf8), UniqueID(high: 5, low: 6))
         try file.write(
             history.change(["e0"], inSlices: false) {
@@ -192,10 +194,10 @@ struct CheckpointHistory {
     @Test(arguments: [3, 12, 19], [true, false])
     func `a replica that is retired or replaced takes its staged rows with it`(slices: Int, isRetired: Bool) throws {
         var (file, history) = try begun()
-        for _ in 0..<slices { _ = try file.writeSlice() }
+        for _ in 0..<slices { _ = try file.step(.checkpoint) }
         let (point, state) = checkpoint(history.log.entry(1, .empty, []))
         try file.write(batch { isRetired ? $0.retireGroup(group1) : $0.installSnapshot(group1, at: point, state) })
-        #expect(try !file.writeSlice() && file.slicedThrough == 1)
+        #expect(try !file.step(.checkpoint) && file.slicedThrough == 1)
         while try file.reclaim() {}
         try expectNothingStaged()
         #expect(try folder.rows("SELECT entity FROM entities UNION SELECT entity FROM key_answers") == [])
@@ -205,10 +207,10 @@ struct CheckpointHistory {
     @Test func `slices wait while the disk is full`() throws {
         let disk = FaultyDisk()
         let (file, _) = try begun(disk.options)
-        disk.setFreeBytes(0)
-        #expect(journalError { _ = try file.writeSlice() }?.code == .full)
-        disk.setFreeBytes(.max)
-        while try file.writeSlice() {}
+        disk.setCapacity(0)
+        #expect(try !file.maintain(after: nil))
+        disk.setCapacity(.max)
+        while try file.maintain(after: nil) {}
         #expect(file.slicedThrough == 1)
         file.kill()
     }
@@ -219,7 +221,7 @@ struct CheckpointHistory {
     ])
     func `damage that would drop a complete checkpoint's states is refused`(sql: String, message: String) throws {
         let (file, _) = try begun()
-        for _ in 0..<19 { _ = try file.writeSlice() }
+        for _ in 0..<19 { _ = try file.step(.checkpoint) }
         try file.close()
         try folder.sql(sql)
         #expect(journalError { _ = try JournalFile.opened(folder) }?.message.contains(message) == true)

@@ -113,6 +113,14 @@ extension JournalFile {
             })
         return file
     }
+
+    /// Takes a step of one job.
+    /// - Returns: false if it has no work.
+    func step(_ job: MaintenanceJob, rows: Int? = nil) throws -> Bool {
+        guard dueJobs.contains(job) else { return false }
+        try take(Scheduler.Step(job: job, rows: rows ?? scheduler.stepRows(job)))
+        return true
+    }
 }
 
 func checkpoint(_ entry: Entry, _ configuration: Configuration = voters) -> (SnapshotPoint, ShardCheckpoint) {

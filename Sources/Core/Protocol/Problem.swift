@@ -66,6 +66,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case diskLow = "disk-low"
     case keysHigh = "keys-high"
     case walHeld = "wal-held"
+    case maintenanceBehind = "maintenance-behind"
     case certificateExpiring = "certificate-expiring"
     case clocksApart = "clocks-apart"
     case sharedHost = "shared-host"
@@ -183,7 +184,18 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .diskLow:
             ("a disk has less than 1 GiB free", "Free or add space on that disk, or keep less history (`--retain`).")
         case .walHeld:
-            ("the write-ahead log grows because of a long read", "End the process that reads `journal.db`.")
+            (
+                "the write-ahead log grows because of a long read",
+                "End the process that reads `journal.db`. If the message names a read of the node itself, wait for "
+                    + "its end. The node then shortens the log by itself."
+            )
+        case .maintenanceBehind:
+            (
+                "the journal's background work has been falling behind for a minute",
+                "The message names the cause. If space is low, free or add some. If a long read holds the write-ahead "
+                    + "log, end the process that reads `journal.db`. If the disk is too slow, add nodes, or send fewer "
+                    + "commands and erasures."
+            )
         case .certificateExpiring:
             (
                 "the certificate of a node or its CA expires within 14 days",

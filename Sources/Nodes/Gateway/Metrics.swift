@@ -250,6 +250,17 @@ package struct Metric: Sendable {
         Metric(
             "holdfast_wal_held", .gauge, "1 while a long read keeps the write-ahead log from starting over."
         ) { ($0.node?.isWALHeld).map { $0 ? 1 : 0 } },
+        Metric("holdfast_wal_uncopied_bytes", .gauge, "Bytes of that log that are not in the database yet.") {
+            $0.node?.uncopiedWALBytes
+        },
+        Metric(
+            "holdfast_maintenance_debt", .gauge, ["task"],
+            "Background work that the journal owes: rows for checkpoint, trimming, keys and index; entities for erasure."
+        ) { scrape in scrape.node?.debts.map { Sample($0.job, value: $0.amount) } },
+        Metric(
+            "holdfast_maintenance_slows_commands", .gauge, "1 while commands are slowed so that this work keeps up.",
+            concern: "often 1: the disk is too slow for the load"
+        ) { ($0.node?.isSlowed).map { $0 ? 1 : 0 } },
         Metric(
             "holdfast_disk_free_bytes", .gauge, "Free space on the journal's disk."
         ) { scrape in (scrape.node?.freeBytes).flatMap { $0 == .max ? nil : $0 } },

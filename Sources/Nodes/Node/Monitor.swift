@@ -96,15 +96,37 @@ final class Monitor: Sendable {
             found.append(Problem(.diskLow, nodes: [node], "node \(node) has \(disk.freeBytes >> 20) MiB free"))
         }
         if disk.isWALHeld {
-            let message = "the write-ahead log of node \(node) has \(disk.walBytes >> 20) MiB and grows"
+            var message = "the write-ahead log of node \(node) has \(disk.walBytes >> 20) MiB and grows"
+            if disk.ownReadSeconds > 0 { message += "; a read of the node itself has run for \(disk.ownReadSeconds) s" }
             found.append(Problem(.walHeld, nodes: [node], message))
         }
+        found += disk.debts.compactMap { problem(of: $0, on: node) }
         for term in certificates where [.endsSoon, .ended].contains(term.validity(at: now.milliseconds / 1_000)) {
             let end = Timestamp.iso8601(milliseconds: term.end * 1_000)
             let message = "the \(term.file) of node \(node) is valid until \(end)"
             found.append(Problem(.certificateExpiring, nodes: [node], subject: term.file, message))
         }
         return found
+    }
+
+    private static func problem(of debt: MaintenanceDebt, on node: NodeID) -> Problem? {
+        guard let cause = debt.causeOfGrowth else { return nil }
+        let left =
+            switch debt.job {
+            case .checkpoint: "rows of checkpoints to write"
+            case .erasure: "erased entities to overwrite"
+            case .trimming: "trimmed entries to delete"
+            case .keys: "forgotten keys to delete"
+            case .index: "entries to index"
+            }
+        let reason =
+            switch cause {
+            case .lowSpace: "space is low"
+            case .longRead: "a long read holds the write-ahead log"
+            case .load: "the disk is too slow for the load"
+            }
+        let message = "node \(node) has \(debt.amount) \(left), and falls further behind because \(reason)"
+        return Problem(.maintenanceBehind, nodes: [node], subject: debt.job.rawValue, message)
     }
 
     // MARK: Consumers and read models

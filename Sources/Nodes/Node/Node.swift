@@ -285,7 +285,8 @@ extension Node {
                 node: core.engine.node, engine: core.engine.health, transport: core.transport.statistics,
                 clients: core.transport.clientsConnected, journalLatency: core.journalLatency,
                 walBytes: health.walBytes, isWALHeld: health.isWALHeld, freeBytes: health.freeBytes,
-                problems: core.engine.problems, readers: readers)
+                problems: core.engine.problems, readers: readers, uncopiedWALBytes: health.uncopiedBytes,
+                debts: health.debts.map { ($0.job.rawValue, $0.amount) }, isSlowed: health.slowsCommands)
         }
     }
 
@@ -316,4 +317,10 @@ public struct NodeMeasurements: Sendable {
     package var problems: [Problem] = []
     /// The read models that this node writes and, on the coordinator, the consumers.
     package var readers: [ReaderLag] = []
+    /// The part of the write-ahead log that is not in the database yet.
+    package var uncopiedWALBytes = 0
+    /// What each job of the journal's maintenance has yet to do.
+    package var debts: [(job: String, amount: Int)] = []
+    /// Whether commands are slowed so that maintenance keeps up.
+    package var isSlowed = false
 }

@@ -36,9 +36,12 @@ public final class Journal: Sendable {
         let recovery = try file.recover()
         file.copier = try WALCopier(path: file.path, options)
         func reader() throws(JournalError) -> JournalReader {
-            try JournalReader(path: file.path, index: file.index, options: options)
+            let reader = try JournalReader(path: file.path, index: file.index, options: options)
+            reader.gate = file.readGate
+            return reader
         }
         let readers: Readers = try (reader(), reader(), reader(), reader())
+        readers.main.isUrgent = true
         logger.info(
             "the journal is open",
             metadata: [
@@ -244,7 +247,8 @@ public struct JournalOptions: Sendable {
     public var createsFile = true
     /// Refuses a file that belongs to another cluster. Files without a cluster pass.
     public var expectedCluster: UniqueID?
-    /// Below this free space, `health.isFull` is true and batches that append records are refused.
+    /// Below this free space, `health.isFull` is true and batches that append records are refused. What the database
+    /// needs to take in the WAL does not count as free.
     public var reserveBytes: UInt64 = 64 << 20
     /// How long a write waits for a lock that another process holds.
     public var busyTimeoutMilliseconds: Int32 = 2_000
@@ -268,6 +272,15 @@ public struct JournalOptions: Sendable {
     var rowsPerIndexRun: Int64 = 131_072
     /// The rows that one step adds to that index.
     package var indexRowsPerStep = 1_024
+    /// The rows that one step writes of a checkpoint, or deletes.
+    var rowsPerStep = 1_024
+    /// The keys in a row of `key_hashes`.
+    var keysPerBlock = KeyBlock.countMax
+    /// A shorter block is continued, so that a quiet shard does not get one for each checkpoint.
+    var continuedKeysMax = 256
+    /// The events that a state which is being rebuilt gets at a time, as the node's event loop applies them.
+    var rebuildEventsMax = 4_096
+    var rebuildBytesMax = 1 << 20
     /// The UUID of a new file; random if nil.
     public var fileID: UniqueID?
     /// Identifies the process that opens the file; stored with each start (`FileIdentity.starts`).
@@ -294,6 +307,14 @@ public struct JournalHealth: Hashable, Sendable {
     public var isBlocked = false
     /// A long read keeps the WAL from being reset.
     public var isWALHeld = false
+    /// How long the oldest read of the node's own threads has been running.
+    package var ownReadSeconds = 0
+    /// The part of the WAL that is not in the database yet.
+    package var uncopiedBytes = 0
+    /// One for each job, up to a second old.
+    package var debts: [MaintenanceDebt] = []
+    /// Batches wait so that maintenance keeps up with them.
+    package var slowsCommands = false
     package var wipe = WipeState()
     /// Checkpoints in slices are finished up to this `ShardCheckpoint.slicingNumber`.
     package var slicedThrough: UInt64 = 0

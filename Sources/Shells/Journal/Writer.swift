@@ -3,7 +3,8 @@ import HoldfastPrimitives
 import Logging
 import Synchronization
 
-/// The journal's writing thread: puts waiting batches into one transaction, and maintains the file between them.
+/// The journal's writing thread: puts waiting batches into one transaction, and maintains the file between them
+/// as the `Scheduler` decides.
 ///
 /// `@unchecked Sendable`: only the writing thread uses `file` and the fields below it.
 final class Writer: @unchecked Sendable {
@@ -27,8 +28,9 @@ final class Writer: @unchecked Sendable {
     private var (wipe, slicedThrough) = (WipeState(), UInt64(0))
     /// When the last batch was flushed.
     private var writtenAt: Int64 = 0
-    /// When rows were last reclaimed between batches, and the journal's next position then.
-    private var reclaimed: (at: Int64, position: Int64) = (0, 0)
+    private var debts = MaintenanceJob.allCases.map { MaintenanceDebt(job: $0, amount: 0) }
+    private var trends: [MaintenanceJob: DebtTrend] = [:]
+    private var debtsMeasuredAt: Int64 = 0
     /// Why batches wait: a full disk, or another process's lock.
     private var stall: JournalError?
     /// Why batches were given up while closing. Later ones fail too, as they would follow a gap.
@@ -74,30 +76,47 @@ final class Writer: @unchecked Sendable {
     /// Writes all waiting batches. While the disk is full or another process holds the lock, they stay queued and
     /// `health` says why.
     func drain() {
-        let due = dequeueAll()
-        guard !due.isEmpty else { return }
-        let needsFlush = due.contains(where: \.batch.needsFlush)
+        var due = dequeueAll()[...]
+        while !due.isEmpty {
+            let count = countForTransaction(due)
+            commit(due.prefix(count))
+            due = due.dropFirst(count)
+        }
+    }
+
+    /// How many of the batches share the next transaction: all, unless the scheduler slows commands.
+    private func countForTransaction(_ due: ArraySlice<Waiting>) -> Int {
+        let entriesMax = file.scheduler.entriesPerTransactionMax
+        var entries = 0
+        for (count, waiting) in due.dropLast().enumerated() where entriesMax < .max {
+            for case .append(_, let appended) in waiting.batch.operations { entries += appended.count }
+            if entries >= entriesMax { return count + 1 }
+        }
+        return due.count
+    }
+
+    private func commit(_ due: ArraySlice<Waiting>) {
         let result = Result { () throws(JournalError) in try write(due.map(\.batch)) }
         if case .failure(let error) = result { report(error) }
         // Before the completions, as the engine must not take an earlier state for one that includes these batches.
         publishProgress()
         for waiting in due { hop { [completion = waiting.completion] in completion(result) } }
         guard case .success = result else { return }
-        let now = monotonicMilliseconds()
-        if needsFlush { writtenAt = now }
-        // Under load the thread is never idle.
-        if now - healthCheckedAt >= Self.healthMilliseconds { refreshHealth() }
-        let isHeavy = file.nextPosition - reclaimed.position >= Self.entriesPerReclaim
-        if isHeavy || (needsFlush && now - reclaimed.at >= Self.reclaimMilliseconds) {
-            maintain { () throws(JournalError) in _ = try isHeavy ? file.reclaimRows() : file.reclaim() }
-            reclaimed = (monotonicMilliseconds(), file.nextPosition)
+        if due.contains(where: \.batch.needsFlush) {
+            writtenAt = monotonicMilliseconds()
+            while takeStep(after: writtenAt) { copyWAL() }
         }
         copyWAL()
+        // Under load the thread is never idle.
+        observe()
     }
 
-    /// Half of what one `reclaim` deletes, so that trimming keeps up with any load.
-    private static let entriesPerReclaim = Int64(JournalFile.reclaimRowsMax / 2)
-    private static let reclaimMilliseconds: Int64 = 20
+    /// - Returns: whether it has taken one.
+    private func takeStep(after batchEnd: Int64?) -> Bool {
+        var hasStepped = false
+        maintain { () throws(JournalError) in hasStepped = try file.maintain(after: batchEnd) }
+        return hasStepped
+    }
 
     private func copyWAL() {
         maintain { () throws(JournalError) in
@@ -118,6 +137,8 @@ final class Writer: @unchecked Sendable {
                     abandoned = error
                     throw error
                 }
+                // The WAL may be what has filled the disk.
+                if error.code == .full { copyWAL() }
                 sleepMilliseconds(Self.retryMilliseconds)
             }
         }
@@ -143,12 +164,36 @@ final class Writer: @unchecked Sendable {
     }
 
     private static let healthMilliseconds: Int64 = 100
+    private static let debtMilliseconds: Int64 = 1_000
+
+    /// Renews the figures that are old enough.
+    private func observe() {
+        let now = monotonicMilliseconds()
+        if now - debtsMeasuredAt >= Self.debtMilliseconds {
+            debtsMeasuredAt = now
+            maintain { () throws(JournalError) in try measureDebts() }
+        }
+        if now - healthCheckedAt >= Self.healthMilliseconds { refreshHealth() }
+    }
+
+    private func measureDebts() throws(JournalError) {
+        let situation = try file.situation()
+        debts = try MaintenanceJob.allCases.map { job throws(JournalError) in
+            var debt = MaintenanceDebt(job: job, amount: try file.debt(of: job))
+            trends[job, default: DebtTrend()].note(debt.amount, now: situation.now)
+            if trends[job]?.isGrowing == true {
+                debt.causeOfGrowth = file.scheduler.causeOfGrowth(of: job, in: situation)
+            }
+            return debt
+        }
+    }
 
     private func refreshHealth() {
         healthCheckedAt = monotonicMilliseconds()
         var health = file.health
         wipe = health.wipe
         health.slicedThrough = slicedThrough
+        health.debts = debts
         health.isBlocked = stall?.code == .blocked
         if stall?.code == .full { health.isFull = true }
         logLongRead(health)
@@ -189,22 +234,27 @@ final class Writer: @unchecked Sendable {
         guard monotonicMilliseconds() - writtenAt >= Self.quietMilliseconds else { return Self.quietMilliseconds }
         maintain { () throws(JournalError) in try file.watchFolder() }
         guard file.failure == nil else { return nil }
-        if monotonicMilliseconds() - healthCheckedAt >= Self.healthMilliseconds { refreshHealth() }
-        var hasSlices = false
-        maintain { () throws(JournalError) in hasSlices = try file.writeSlice() }
+        let hasStepped = takeStep(after: nil)
         copyWAL()
-        if hasSlices { return 0 }
+        observe()
+        var pause = hasStepped ? 0 : idlePause
         if file.hasCommits {
-            let age = monotonicMilliseconds() - file.committedSince
-            guard age >= file.options.commitDelayMilliseconds else {
-                return min(file.options.commitDelayMilliseconds - age, JournalFile.watchMilliseconds)
+            let left = file.options.commitDelayMilliseconds - (monotonicMilliseconds() - file.committedSince)
+            if left > 0 {
+                pause = min(pause, left)
+            } else {
+                maintain { () throws(JournalError) in try file.writeCommits() }
             }
-            maintain { () throws(JournalError) in try file.writeCommits() }
         }
-        var hasMore = false
-        maintain { () throws(JournalError) in hasMore = try file.reclaim() }
-        // An erasure's caller may be waiting for the wipe.
-        return hasMore ? 0 : wipe.isPending ? JournalFile.wipePauseMilliseconds : JournalFile.watchMilliseconds
+        return pause
+    }
+
+    /// How soon the scheduler may have something to do, without a new batch.
+    private var idlePause: Int64 {
+        if file.scheduler.walHistory.isWaitingForReads { return 1 }
+        // A job waits for a copy of the WAL, or an erasure's caller for the wipe.
+        let isWaiting = !file.dueJobs.isEmpty || wipe.isPending
+        return isWaiting ? Scheduler.wipePauseMilliseconds / 2 : JournalFile.watchMilliseconds
     }
 
     private func maintain(_ work: () throws(JournalError) -> Void) {

@@ -85,7 +85,7 @@ extension Finding {
             switch problem.type {
             case .nodeUnreachable: .members
             case .recoveryUnfinished, .noMajority, .noOwner, .replicaBehind, .sharedHost: .shards
-            case .diskFull, .diskStalled, .diskLow, .walHeld: .disks
+            case .diskFull, .diskStalled, .diskLow, .walHeld, .maintenanceBehind: .disks
             case .openFiles: .openFiles
             case .certificateExpiring: .certificates
             case .clocksApart: .clocks

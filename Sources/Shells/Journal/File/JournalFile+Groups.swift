@@ -67,14 +67,14 @@ extension JournalFile {
     /// As `discards.before_index`: all of the replica's entries and its state.
     static let wholeReplica = LogIndex(UInt64(Int64.max))
 
-    /// Leaves a replica's rows for `reclaim` to delete.
+    /// Leaves a replica's rows for `deleteDiscarded` to delete.
     private func discard(_ replica: Int64) throws(JournalError) {
         try dropSlicedCheckpoint(of: replica)
         try statements.deleteCheckpoint.run([.integer(replica)])
         try discard(replica, before: Self.wholeReplica)
     }
 
-    /// Leaves a replica's entries before `before` for `reclaim` to delete.
+    /// Leaves a replica's entries before `before` for `deleteDiscarded` to delete.
     private func discard(_ replica: Int64, before: LogIndex) throws(JournalError) {
         try statements.replaceDiscard.run([.integer(replica), .unsigned(before.rawValue)])
         unlisted.remove(replica)
@@ -254,7 +254,7 @@ extension JournalFile {
         return parts
     }
 
-    /// Replaces the group's log and state by a peer's checkpoint; `reclaim` deletes the old rows later. Ignored if
+    /// Replaces the group's log and state by a peer's checkpoint; the old rows are deleted later. Ignored if
     /// entries beyond it are known to be committed.
     func install(_ group: StoredGroup, _ point: SnapshotPoint, _ state: ShardCheckpoint) throws(JournalError) {
         precondition(state.index == point.index, "a checkpoint of \(state.index) was given for entry \(point.index)")
@@ -282,7 +282,7 @@ extension JournalFile {
         try scheduleCheck(of: fresh, meta: row.meta)
     }
 
-    /// Drops the entries that the checkpoint replaces. `reclaim` deletes them a few at a time.
+    /// Drops the entries that the checkpoint replaces. `deleteDiscarded` deletes them a few at a time.
     func trim(_ group: StoredGroup, before: LogIndex) throws(JournalError) {
         precondition(
             before <= group.base.index.next,

@@ -7,9 +7,6 @@ import HoldfastShards
 /// From format floor 4 on they go to `key_answers`, in the order of the log, and `key_hashes` lists them. Earlier ones stay
 /// in `request_keys` until they are forgotten.
 extension JournalFile {
-    /// A shorter block is continued, so that a quiet shard does not get one for each checkpoint.
-    private static let continuedKeysMax = 256
-
     func writeKeys(of state: ShardCheckpoint, _ replica: Int64) throws(JournalError) {
         let forgotten = state.keysForgottenThrough
         if state.ordersKeys {
@@ -18,8 +15,9 @@ extension JournalFile {
             for row in state.keys { try StateRows.write(row, replica, with: statements.replaceKey) }
         }
         try statements.deleteKeys.run([.integer(replica), .unsigned(forgotten.rawValue)])
-        // After a change of the window there may be millions; `reclaim` deletes the rest.
-        let isDone = try deleteKeys(of: replica, through: forgotten, about: state.keys.count + KeyBlock.countMax)
+        // After a change of the window there may be millions; `deleteForgottenKeys` deletes the rest.
+        let limit = state.keys.count + options.keysPerBlock
+        let isDone = try deleteKeys(of: replica, through: forgotten, about: limit) < limit
         forgottenKeys[replica] = isDone ? nil : forgotten
     }
 
@@ -47,7 +45,7 @@ extension JournalFile {
             KeyBlock.select + " WHERE replica = \(replica) ORDER BY last_index DESC LIMIT 1")
         if try newest.step() { block = try KeyBlock(newest, replica) }
         newest.reset()
-        if block.keys.count < Self.continuedKeysMax {
+        if block.keys.count < options.continuedKeysMax {
             try KeyBlock(last: block.last, keys: []).write(replica, connection)
         } else {
             block.keys = []
@@ -56,7 +54,7 @@ extension JournalFile {
             guard key.index > block.last else {
                 throw .failed(path, "the key of entry \(key.index) of replica \(replica) follows that of \(block.last)")
             }
-            if !block.hasRoom(for: key) {
+            if block.keys.count >= options.keysPerBlock || !block.hasRoom(for: key) {
                 try block.write(replica, connection)
                 block.keys.removeAll(keepingCapacity: true)
             }
@@ -67,9 +65,9 @@ extension JournalFile {
     }
 
     /// Deletes the oldest blocks that have only forgotten keys, and their rows.
-    /// - Returns: whether none is left.
-    func deleteKeys(of replica: Int64, through forgotten: LogIndex, about limit: Int) throws(JournalError) -> Bool {
-        guard version >= Migrations.keyAnswers else { return true }
+    /// - Returns: the number of keys. None is left if that is below the limit.
+    func deleteKeys(of replica: Int64, through forgotten: LogIndex, about limit: Int) throws(JournalError) -> Int {
+        guard version >= Migrations.keyAnswers else { return 0 }
         let block = try connection.prepare(
             """
             SELECT last_index, length(entities) / 4 FROM key_hashes WHERE replica = \(replica) AND last_index <= ?1
@@ -78,22 +76,39 @@ extension JournalFile {
         var (last, count) = (Int64(0), 0)
         while count < limit, try block.step() { (last, count) = (block.integer(0), count + Int(block.integer(1))) }
         block.reset()
-        guard last > 0 else { return true }
+        guard last > 0 else { return 0 }
         try connection.execute("DELETE FROM key_answers WHERE replica = \(replica) AND log_index <= \(last)")
         try connection.execute("DELETE FROM key_hashes WHERE replica = \(replica) AND last_index <= \(last)")
-        return count < limit
+        return count
     }
 
-    /// Deletes some forgotten keys that checkpoints have left, in a transaction of its own.
-    /// - Returns: false if there are none.
-    func reclaimKeys() throws(JournalError) -> Bool {
-        guard let (replica, forgotten) = forgottenKeys.first else { return false }
-        try transaction { () throws(JournalError) in
-            if try deleteKeys(of: replica, through: forgotten, about: KeyBlock.countMax / 4) {
-                forgottenKeys[replica] = nil
-            }
+    /// Deletes forgotten keys that checkpoints have left, in the open transaction. The replicas take turns.
+    /// - Returns: the number of keys.
+    func deleteForgottenKeys(rows: Int) throws(JournalError) -> Int {
+        let all = forgottenKeys.sorted { $0.key < $1.key }
+        let turns = all.filter { $0.key > keysReplica } + all.filter { $0.key <= keysReplica }
+        var spent = 0
+        for (replica, forgotten) in turns where spent < rows {
+            let limit = rows - spent
+            let count = try deleteKeys(of: replica, through: forgotten, about: limit)
+            if count < limit { forgottenKeys[replica] = nil }
+            spent += count
+            keysReplica = replica
         }
-        return true
+        return spent
+    }
+
+    /// The keys that `deleteForgottenKeys` has yet to delete.
+    func forgottenKeyCount() throws(JournalError) -> Int {
+        let sum = try connection.prepare(
+            "SELECT sum(length(entities)) / 4 FROM key_hashes WHERE replica = ?1 AND last_index <= ?2")
+        var count = 0
+        for (replica, forgotten) in forgottenKeys {
+            sum.bind([.integer(replica), .unsigned(forgotten.rawValue)])
+            if try sum.step() { count += Int(sum.integer(0)) }
+            sum.reset()
+        }
+        return count
     }
 
     /// Deletes the newest of the erased entities' keys that are left, with their hashes.

@@ -142,6 +142,7 @@ extension JournalFile {
                 group.shard.keyIndex = RestoredKeyIndex(
                     try keyIndex(of: number, forgottenThrough: checkpoint.keysForgottenThrough))
             }
+            if checkpoint.keysForgottenThrough > .zero { forgottenKeys[number] = checkpoint.keysForgottenThrough }
             group.replica.base = LogPoint(checkpoint.point)
             group.replica.descriptor.configuration = checkpoint.point.configuration
             found += 1

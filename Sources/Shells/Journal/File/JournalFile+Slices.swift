@@ -15,39 +15,23 @@ extension JournalFile {
     /// All sliced checkpoints up to this number are finished, or dropped with their replicas.
     var slicedThrough: UInt64 { sliced.first.map { $0.number - 1 } ?? lastSlicingNumber }
 
-    /// An entry may cause a state, which is written twice, and a key. One more lets checkpoints catch up.
-    private static let rowsPerEntry = 4
-    /// A slice has at least this fraction of a checkpoint's rows, so that it also ends soon without load.
-    private static let (busyFraction, idleFraction) = (64, 16)
-
     func begin(_ checkpoint: SlicedCheckpoint) throws(JournalError) {
         try requireVersion(Migrations.stagedStates)
         try StagedCheckpointRow(replica: checkpoint.replica, isComplete: false).write(connection)
         sliced.append(checkpoint)
     }
 
-    /// Adds a slice to a batch's transaction, which saves a flush.
-    func writeSlice(besideEntries count: Int) throws(JournalError) {
-        guard let checkpoint = sliced.first else { return }
-        try advance(checkpoint, rows: max(count * Self.rowsPerEntry, checkpoint.rowCount / Self.busyFraction + 1))
-    }
-
-    /// Writes a slice in a transaction of its own.
-    /// - Returns: false if there is none.
-    func writeSlice() throws(JournalError) -> Bool {
-        try requireHealthy()
-        guard let checkpoint = sliced.first else { return false }
-        try requireSpace()
-        try transaction { () throws(JournalError) in
-            try advance(checkpoint, rows: checkpoint.rowCount / Self.idleFraction + 1)
-        }
-        return true
+    /// Writes a slice of the oldest checkpoint in the open transaction.
+    /// - Returns: the rows and pages that it has written.
+    func writeSlice(rows: Int) throws(JournalError) -> Int {
+        guard let checkpoint = sliced.first else { return 0 }
+        return try advance(checkpoint, rows: rows)
     }
 
     /// Writes all that is left, as the replica's next checkpoint builds on it.
     func finishSlicedCheckpoint(of replica: Int64) throws(JournalError) {
         while let checkpoint = sliced.first(where: { $0.replica == replica }) {
-            try advance(checkpoint, rows: checkpoint.rowCount + 1)
+            _ = try advance(checkpoint, rows: .max)
         }
     }
 
@@ -73,33 +57,45 @@ extension JournalFile {
         try connection.execute("COMMIT")
     }
 
-    /// Does the next step, or a part of it with at most this many rows.
-    private func advance(_ checkpoint: SlicedCheckpoint, rows: Int) throws(JournalError) {
+    /// Does the next step, or a part of it with about this many rows and pages.
+    /// - Returns: how many those were.
+    private func advance(_ checkpoint: SlicedCheckpoint, rows: Int) throws(JournalError) -> Int {
         let (replica, entities, keys) = (checkpoint.replica, checkpoint.state.entities, checkpoint.state.keys)
+        var spent = 0
         if !checkpoint.names.isDone {
             try checkpoint.names.step(in: checkpoint.group, of: self, rows: 2 * options.scrubRowsMax)
+            spent = options.scrubRowsMax
         } else if !checkpoint.unstaged.isEmpty {
             let insert = try connection.prepare(StateRows.stageEntity)
-            for index in checkpoint.unstaged.prefix(rows) {
-                try StateRows.write(entities[index], replica, with: insert)
+            while spent < rows, let index = checkpoint.unstaged.popFirst() {
+                let cost = 1 + (try StateRows.write(entities[index], replica, with: insert)) / Self.pageBytes
+                checkpoint.unmoved.append((index, cost))
+                spent += cost
             }
-            checkpoint.unstaged = checkpoint.unstaged.dropFirst(rows)
         } else if checkpoint.keysWritten < keys.count {
-            let slice = keys[checkpoint.keysWritten...].prefix(rows)
+            let start = checkpoint.keysWritten
+            while spent < rows, checkpoint.keysWritten < keys.count {
+                spent += 1 + keys[checkpoint.keysWritten].reply.outcome.json.count / Self.pageBytes
+                checkpoint.keysWritten += 1
+            }
+            let slice = keys[start..<checkpoint.keysWritten]
             checkpoint.unlisted += try insert(slice, after: checkpoint.state.keysForgottenThrough, replica)
-            checkpoint.keysWritten = slice.endIndex
         } else if !checkpoint.isComplete {
             try complete(checkpoint)
         } else {
-            let last = checkpoint.unmoved.count > rows ? checkpoint.unmoved.prefix(rows).last : nil
-            try moveStates(of: replica, through: last.map { entities[$0].entity })
-            checkpoint.unmoved = checkpoint.unmoved.dropFirst(rows)
-            if last == nil {
+            var last: [UInt8]?
+            while spent < rows, let state = checkpoint.unmoved.popFirst() {
+                last = entities[state.index].entity
+                spent += state.cost
+            }
+            try moveStates(of: replica, through: checkpoint.unmoved.isEmpty ? nil : last)
+            if checkpoint.unmoved.isEmpty {
                 try connection.execute("DELETE FROM staged_checkpoints WHERE replica = \(replica)")
                 sliced.removeAll { $0 === checkpoint }
             }
         }
         KillPoint.pass(.checkpoint)
+        return spent
     }
 
     private func complete(_ checkpoint: SlicedCheckpoint) throws(JournalError) {
@@ -142,7 +138,8 @@ final class SlicedCheckpoint {
     let state: ShardCheckpoint
     /// Indexes of `state.entities`, in the order of their ids.
     var unstaged: ArraySlice<Int>
-    var unmoved: ArraySlice<Int>
+    /// The staged ones, each with the rows and pages that it counts for.
+    var unmoved: ArraySlice<(index: Int, cost: Int)> = []
     var keysWritten = 0
     /// The written keys, which `key_hashes` lists once the checkpoint is complete.
     var unlisted: [KeyBlock.Key] = []
@@ -152,11 +149,11 @@ final class SlicedCheckpoint {
     init(_ number: UInt64, of group: StoredGroup, _ replica: Int64, _ point: SnapshotPoint, _ state: ShardCheckpoint) {
         (self.number, self.group, self.replica, self.point, self.state) = (number, group, replica, point, state)
         unstaged = StateRows.order(of: state.entities)[...]
-        unmoved = unstaged
         names = NameSearch(state.scrubs)
     }
 
-    var rowCount: Int { state.entities.count + state.keys.count }
+    /// Each state is written twice.
+    var rowsLeft: Int { 2 * unstaged.count + unmoved.count + state.keys.count - keysWritten }
 }
 
 /// A row of `staged_checkpoints`.

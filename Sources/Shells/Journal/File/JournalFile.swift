@@ -53,8 +53,9 @@ public final class JournalFile {
 
     /// Only a node's journal has one.
     var copier: WALCopier?
-    /// The WAL when this connection last tried to copy its end.
-    var lastCatchUp: WALExtent?
+    /// The node's own readers pass it.
+    let readGate = ReadGate()
+    var scheduler: Scheduler
     /// Checkpoints that are being written in slices, oldest first.
     var sliced: [SlicedCheckpoint] = []
     /// The `slicingNumber` of the newest one that was begun.
@@ -62,9 +63,11 @@ public final class JournalFile {
     var hasDiscards = true
     /// Whether the WAL may still contain erased data.
     var walHasErasedData = false
-    /// Whether rows that `reclaim` has yet to delete may contain erased data. True at the start, as a killed process
+    /// Whether dropped rows that are not deleted yet may contain erased data. True at the start, as a killed process
     /// may have erased something just before.
-    var discardsHaveErasedData: Bool
+    var discardsHaveErasedData: Bool { didSet { erasedDiscards = nil } }
+    /// Which rows those are: each replica's before this index. Nil until the next step has looked them up.
+    var erasedDiscards: [Int64: LogIndex]?
     /// Whether the table `scrubs` may have rows.
     var hasScrubs: Bool
     /// The pass over some of them that is under way, and the replica whose turn it was last.
@@ -72,7 +75,9 @@ public final class JournalFile {
     var lastScrubbedReplica: Int64 = 0
     /// Replicas whose forgotten keys, through this entry, are not all deleted yet.
     var forgottenKeys: [Int64: LogIndex] = [:]
-    var wipeTriedAt: Int64 = 0
+    /// The replicas that last had their turn to delete dropped rows, and forgotten keys.
+    var trimmedReplica: Int64 = 0
+    var keysReplica: Int64 = 0
     /// As in `WipeState`.
     var (isWipeBlocked, wipeCount) = (false, UInt64(0))
     /// Replicas that store parts and entries of incoming checkpoints. Listed in `discards` until they are installed, so
@@ -84,10 +89,6 @@ public final class JournalFile {
     var version: Int
     /// Whether the cluster's format floor rules out that an earlier release opens the file again.
     package var mayUseNewestSchema = false
-    /// `nextPosition` when a batch last gave the index by entity its turn.
-    var indexPacedAt: Int64 = 0
-    /// Whether a batch has taken a step of that index since `continueIndex` last ran.
-    var hasBatchIndexed = false
 
     var failure: JournalError?
     private var watch: FolderWatch
@@ -102,6 +103,7 @@ public final class JournalFile {
         self.options = options
         self.connection = connection
         self.lock = lock
+        scheduler = Scheduler(options)
         version = try connection.userVersion()
         statements = try WriterStatements(connection)
         index = PositionIndex()
@@ -167,8 +169,8 @@ public final class JournalFile {
         try transaction { () throws(JournalError) in
             let start = nextPosition
             for batch in batches { try perform(batch.operations) }
-            try writeSlice(besideEntries: Int(nextPosition - start))
-            try continueIndexInBatch()
+            let pages = batches.reduce(0) { $0 + $1.payloadBytes } / Self.pageBytes
+            try maintainInBatch(appended: Int(nextPosition - start) + pages)
             if monotonicMilliseconds() - committedSince >= options.commitDelayMilliseconds { touchCommitted() }
         }
     }

@@ -53,7 +53,8 @@ final class EntityIndexer {
         run != nil || isAbandoned || flushed - doneThrough >= options.rowsPerIndexRun
     }
 
-    func isFarBehind(_ flushed: Int64) -> Bool { flushed - doneThrough >= 2 * options.rowsPerIndexRun }
+    /// The rows that no complete run lists.
+    func rowsLeft(through flushed: Int64) -> Int { Int(max(0, flushed - doneThrough)) }
 
     /// Does about a millisecond of work.
     func step(through flushed: Int64) throws(JournalError) {

@@ -29,10 +29,6 @@ extension JournalReader {
         return results
     }
 
-    /// How many events a state that is being rebuilt gets at a time, as the node's event loop applies them.
-    private static let partCountMax = 4_096
-    private static let partBytesMax = 1 << 20
-
     /// Replaces states that must be rebuilt by their next events. If those are trimmed, the state stays.
     private func loadEvents(into results: inout [LoadResult], _ requests: [LoadRequest], _ id: GroupID)
         throws(JournalError)
@@ -44,7 +40,7 @@ extension JournalReader {
             if !count.overflow { wanted.append((slot, stored, count.partialValue)) }
         }
         guard !wanted.isEmpty else { return }
-        let limit = max(1, Self.partCountMax / wanted.count)
+        let limit = max(1, options.rebuildEventsMax / wanted.count)
         let found = try events(
             id,
             wanted.map {
@@ -52,7 +48,7 @@ extension JournalReader {
                     entity: requests[$0.slot].entity, after: requests[$0.slot].origin,
                     limit: Int(min($0.count, UInt64(limit))))
             },
-            committed: LogIndex(1 << 62), bytesMax: max(1, Self.partBytesMax / wanted.count))
+            committed: LogIndex(1 << 62), bytesMax: max(1, options.rebuildBytesMax / wanted.count))
         for (events, (slot, stored, count)) in zip(found, wanted) {
             guard events.first?.revision == requests[slot].origin + 1 || count == 0 else { continue }
             results[slot].state = StoredState(events: runs(of: events), insteadOf: stored)

@@ -16,6 +16,10 @@ public final class JournalReader {
     let statements: ReaderStatements
     let options: JournalOptions
     private var isInSnapshot = false
+    /// The writer's, for a node's own readers.
+    var gate: ReadGate?
+    /// As `ReadGate.Read.isUrgent`.
+    var isUrgent = false
 
     public var path: String { connection.path }
 
@@ -60,6 +64,8 @@ public final class JournalReader {
         -> Value
     {
         if isInSnapshot { return try body() }
+        let read = gate?.enter(isUrgent: isUrgent)
+        defer { if let read { gate?.leave(read) } }
         // The cached segment may have been shortened since the last transaction.
         log.dropCache()
         try statements.begin.run()

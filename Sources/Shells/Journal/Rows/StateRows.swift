@@ -44,7 +44,9 @@ enum StateRows {
         return order.map(\.index)
     }
 
-    static func write(_ row: EntityRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
+    /// - Returns: the bytes of the state.
+    @discardableResult
+    static func write(_ row: EntityRow, _ replica: Int64, with statement: Statement) throws(JournalError) -> Int {
         let state = row.stored()
         statement.bind(1, replica)
         statement.bindText(2, copying: row.entity)
@@ -54,6 +56,7 @@ enum StateRows {
         statement.bind(6, checksum(replica, row.entity, state))
         statement.bind(7, state.version.map { Int64($0) })
         try statement.run()
+        return state.state.count
     }
 
     /// Reads the current row of a statement that selects `entityColumns`.
