@@ -14,9 +14,10 @@ package struct FirstCheckpoints {
     private let kinds: [KindRuntime]
     private let progress: OperationProgress
     /// Fewer entries than these, in all shards together, are left to the start.
-    var entriesMin = SmallSteps.areOn ? 1 : 100_000
+    var entriesMin = SmallSteps.areOn ? SmallSteps.restoreEntriesMin : 100_000
     /// The changes between two checkpoints are in memory.
-    var (dirtyEntriesMax, dirtyBytesMax) = (1 << 20, 256 << 20)
+    var dirtyEntriesMax = SmallSteps.areOn ? SmallSteps.restoreCheckpointEntries : 1 << 20
+    var dirtyBytesMax = 256 << 20
     var settings = ShardSettings()
 
     private static let loadsMax = 4_096

@@ -291,9 +291,7 @@ public struct JournalOptions: Sendable {
     var files: any FileSystem = LocalFileSystem()
 
     public init() {
-        guard SmallSteps.areOn else { return }
-        (rowsPerFlush, rowsPerIndexRun, indexRowsPerStep) = (48, 128, 16)
-        (walIdleBytes, walBytesMax) = (256 << 10, 4 << 20)
+        if SmallSteps.areOn { SmallSteps.lower(&self) }
     }
 }
 

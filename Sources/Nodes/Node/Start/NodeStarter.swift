@@ -257,7 +257,7 @@ struct NodeStarter: Sendable {
         if settings.entityMemoryBytes == nil {
             settings.entityMemoryBytes = EngineSettings.defaultEntityMemoryBytes(of: MachineMemory.bytes())
         }
-        if SmallSteps.areOn { settings.shard.smallCheckpointRows = 2 }
+        if SmallSteps.areOn { SmallSteps.lower(&settings) }
         let engine = Engine(
             recovery: recovery, cluster: cluster, node: node, runtimes: runtimes, settings: settings,
             seed: UInt64.random(in: .min ... .max), entropy: { entropy.next() }, now: clock.now, wall: clock.wall,
