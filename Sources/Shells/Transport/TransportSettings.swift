@@ -25,6 +25,8 @@ public struct TransportSettings: Sendable {
     public var backoff = Backoff.Limits(first: .milliseconds(50), longest: .seconds(2))
     /// TLS for all connections, of nodes and of clients; nil for plain text.
     public var security: TransportSecurity?
+    /// A client tries the addresses of a host in a random order, so that one which cannot serve it is not always first.
+    package var shufflesAddresses = false
     /// Seeds the jitter.
     public var seed: UInt64
 

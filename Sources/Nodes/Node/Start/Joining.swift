@@ -80,6 +80,9 @@ struct Joiner: Sendable {
     /// wait (hazard two-clusters).
     private func join() async throws -> ClusterMap {
         let request = try joinRequest()
+        // A seed's name may have the addresses of all nodes, this one's and other new ones' too.
+        var network = network
+        network.shufflesAddresses = true
         let clock = ContinuousClock()
         let end = clock.now + configuration.joinTimeout
         var last = "none answered"

@@ -35,7 +35,7 @@ package enum Sockets {
     /// opens several channels, and all but one are dropped.
     static func dial(
         _ address: NetworkAddress, on loop: any EventLoop, timeout: Span, _ security: TransportSecurity?,
-        _ connection: Connection
+        _ connection: Connection, isShuffled: Bool = false
     ) -> EventLoopFuture<Void> {
         var bootstrap = ClientBootstrap(group: loop).connectTimeout(.nanoseconds(timeout.nanoseconds))
         for (option, value) in options() { bootstrap = bootstrap.channelOption(option, value: value) }
@@ -44,6 +44,7 @@ package enum Sockets {
                 .init(level: .tcp, name: .init(rawValue: CInt(TCP_USER_TIMEOUT))) as ChannelOptions.Types.SocketOption,
                 value: unacknowledgedMilliseconds)
         #endif
+        if isShuffled { bootstrap = bootstrap.resolver(NIORandomizedDNSResolver(loop: loop)) }
         // A numeric address skips the resolver and its thread.
         let numeric = try? SocketAddress(ipAddress: address.host, port: address.port)
         let channel =
