@@ -94,34 +94,58 @@ package struct ReadModelDocument: Encodable, Sendable {
     package static func list(
         _ models: [ReadModelStanding], of cluster: any ClusterAccess, timeout: Duration
     ) async throws -> [ReadModelDocument] {
-        var ends: [String: FeedPosition] = [:]
+        var feeds: [String: (questions: KindQuestions, end: FeedPosition)] = [:]
         for kind in Set(models.flatMap(\.positions.keys)).sorted() {
-            ends[kind] = try await cluster.questions(about: kind, timeout: timeout).end()
+            let questions = try await cluster.questions(about: kind, timeout: timeout)
+            feeds[kind] = (questions, try await questions.end())
         }
-        return models.map { ReadModelDocument($0, ends: ends) }
+        var documents: [ReadModelDocument] = []
+        for model in models {
+            var behind: UInt64 = 0
+            var obstacle: Failure.Code?
+            for (kind, position) in model.positions where obstacle == nil {
+                guard let position, let feed = feeds[kind] else {
+                    obstacle = .positionOfAnotherHistory
+                    break
+                }
+                obstacle = try await feed.questions.obstacle(after: position)
+                behind &+= position.entries(to: feed.end)
+            }
+            documents.append(ReadModelDocument(model, behind: behind, obstacle))
+        }
+        return documents
     }
 
-    private init(_ model: ReadModelStanding, ends: [String: FeedPosition]) {
+    /// - Parameter obstacle: why a feed cannot be read from the model's position.
+    private init(_ model: ReadModelStanding, behind: UInt64, _ obstacle: Failure.Code?) {
         (name, path, version) = (model.name, model.path, model.version)
         (isRebuilding, stopped, problem) = (model.isRebuilding, model.stops, model.problem)
-        behind = 0
-        for (kind, position) in model.positions {
-            guard let position, let end = ends[kind], position.isOfHistory(of: end) else {
-                behind = nil
-                break
-            }
-            behind = behind.map { $0 &+ position.entries(to: end) }
-        }
-        state = Self.state(of: model, hasHistory: behind != nil)
+        self.behind = obstacle == .positionOfAnotherHistory ? nil : behind
+        state = Self.state(of: model, obstacle)
     }
 
-    private static func state(of model: ReadModelStanding, hasHistory: Bool) -> String {
+    private static func state(of model: ReadModelStanding, _ obstacle: Failure.Code?) -> String {
         if let problem = model.problem { return "cannot be read: \(problem)" }
         if model.isRebuilding { return "is being rebuilt" }
         if let stop = model.stops.first {
             return "waits at \(stop.kind)/\(stop.id), revision \(stop.revision): \(stop.error)"
         }
         if model.version == nil { return "is not there yet" }
-        return hasHistory ? "follows" : "is of another history"
+        if obstacle == .positionGone { return "needs events that are no longer kept" }
+        return obstacle == nil ? "follows" : "is of another history"
+    }
+}
+
+extension KindQuestions {
+    /// Why the feed cannot be read from a position; nil if it can. Only its shards know whether a recovery has lost
+    /// the entries before it.
+    fileprivate func obstacle(after position: FeedPosition) async throws(FeedError) -> Failure.Code? {
+        do throws(FeedError) {
+            _ = try await feed(.after(position), limit: shards, isFresh: false)
+            return nil
+        } catch {
+            guard [.positionGone, .positionOfAnotherHistory].contains(error.failure.code) else { throw error }
+            return error.failure.code
+        }
     }
 }
