@@ -6,12 +6,13 @@ import HoldfastRaft
 import HoldfastShards
 import Logging
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Maintenance on a real file, with many shards, large rows, readers and small disks.
-@Suite final class MaintenanceTests {
+@Suite(.queued) final class MaintenanceTests {
     private let (folder, disk) = (Folder(), FaultyDisk())
     private var logs: [GroupID: LogMaker] = [:]
     private var newest: [GroupID: Entry] = [:]

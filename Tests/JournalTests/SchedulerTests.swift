@@ -1,4 +1,5 @@
 import HoldfastPrimitives
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
@@ -39,7 +40,7 @@ private struct ModelWriter {
 
 private let mebibyte = 1 << 20
 
-@Suite struct SchedulerTests {
+@Suite(.queued) struct SchedulerTests {
     private var scheduler = Scheduler(JournalOptions())
 
     @Test(arguments: 1...3, [100, 400, 10_000])
@@ -140,7 +141,7 @@ private let mebibyte = 1 << 20
         #expect(scheduler.ownCopy(situation) == .rest)
     }
 
-    @Test func `a closed gate holds reads back, but not behind a long one, and not for ever`() {
+    @Test func `a closed gate holds reads back, but not behind a long one, and not forever`() {
         func read(at time: Int64, isUrgent: Bool = false) -> ReadGate.Read { .init(began: time, isUrgent: isUrgent) }
         var gate = ReadGate.State(running: [read(at: 0)], closedUntil: 500, patience: 250)
         #expect(!gate.admits(read(at: 250)) && gate.admits(read(at: 251)))

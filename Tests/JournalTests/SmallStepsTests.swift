@@ -1,10 +1,11 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// The lifetime test reaches code behind a threshold only if small steps lower it.
-@Suite struct SmallStepsTests {
+@Suite(.queued) struct SmallStepsTests {
     private static let keptOptions = [
         "reserveBytes": "lives use the machine's disk",
         "busyTimeoutMilliseconds": "a time",

@@ -1,5 +1,6 @@
 import Foundation
 import Holdfast
+import HoldfastClient
 import HoldfastDirectory
 import HoldfastEngine
 import HoldfastJournal
@@ -110,6 +111,43 @@ struct StatusTests {
         #expect(names().isEmpty)
         #expect(names(free: 900 << 20, isHeld: true) == ["disk-low", "wal-held"])
         #expect(names(days: 13) == ["certificate-expiring"] && names(days: -1) == ["certificate-expiring"])
+    }
+
+    @Test func `a growing debt and a held log are reported with their causes`() {
+        var disk = JournalHealth()
+        disk.isWALHeld = true
+        disk.ownReadSeconds = 7
+        disk.debts = [
+            MaintenanceDebt(job: .trimming, amount: 9_000_000),
+            MaintenanceDebt(job: .index, amount: 200_000, causeOfGrowth: .lowSpace),
+        ]
+        let problems = Monitor.problems(of: disk, certificates: [], on: NodeID(1), at: .zero)
+        #expect(problems.map(\.name) == ["wal-held", "maintenance-behind"])
+        #expect(problems.first?.message.hasSuffix("a read of the node itself has run for 7 s") == true)
+        #expect(
+            problems.last?.message
+                == "node 1 has 200000 entries to index, and falls further behind because space is low")
+    }
+
+    /// A recovery that loses entries leaves such a position.
+    @Test func `a read model that is ahead of the logs is not listed as following`() async throws {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var configuration = NodeConfiguration(dataDirectory: folder)
+        configuration.listenAddress = "127.0.0.1:0"
+        let node = try await Node.start(configuration, kinds: [Counter.self])
+        _ = try await node.entities(Counter.self, shards: 2)
+        let end = try await node.questions(about: Counter.kind, timeout: .seconds(30)).end()
+        var ahead = end
+        ahead.cursors = end.cursors.map { $0.map { LogCursor(index: $0.index + 1_000, term: $0.term) } }
+        let models = [end, ahead].map {
+            ReadModelStanding(
+                name: "sums", path: "sums.db", version: 1, positions: [Counter.kind: $0], stops: [], isRebuilding: false
+            )
+        }
+        let listed = try await ReadModelDocument.list(models, of: node, timeout: .seconds(30))
+        #expect(listed.map(\.state) == ["follows", "is of another history"])
+        await node.stop()
     }
 
     @Test func `a reader is reported if it lags by many entries or a long time, or has lost its position`() {

@@ -106,7 +106,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'the write-ahead log grows because of a long read'
-          runbook: 'End the process that reads `journal.db`.'
+          runbook: 'End the process that reads `journal.db`. If the message names a read of the node itself, wait for its end. The node then shortens the log by itself.'
+      - alert: HoldfastMaintenanceBehind
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="maintenance-behind"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the journal''s background work has been falling behind for a minute'
+          runbook: 'The message names the cause. If space is low, free or add some. If a long read holds the write-ahead log, end the process that reads `journal.db`. If the disk is too slow, add nodes, or send fewer commands and erasures.'
       - alert: HoldfastCertificateExpiring
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="certificate-expiring"})'
         for: 2m
@@ -234,7 +241,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Stop no other node meanwhile.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 27 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-behind|disk-low|keys-high|wal-held|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 27)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 28 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-behind|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 28)'
         for: 30m
         labels: {severity: warning}
         annotations:
