@@ -15,6 +15,7 @@ import Testing
     ]
 
     private static let keptConstants = [
+        "restoreEntriesMin": "it is a value of small steps",
         "problemsMax": "it only cuts a report short",
         "queueMax": "only `verify` uses it",
         "rowsMax": "only `verify` uses it",

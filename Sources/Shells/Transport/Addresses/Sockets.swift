@@ -44,9 +44,10 @@ package enum Sockets {
                 .init(level: .tcp, name: .init(rawValue: CInt(TCP_USER_TIMEOUT))) as ChannelOptions.Types.SocketOption,
                 value: unacknowledgedMilliseconds)
         #endif
-        if isShuffled { bootstrap = bootstrap.resolver(NIORandomizedDNSResolver(loop: loop)) }
         // A numeric address skips the resolver and its thread.
         let numeric = try? SocketAddress(ipAddress: address.host, port: address.port)
+        // A resolver that is never asked would leak its promises.
+        if isShuffled, numeric == nil { bootstrap = bootstrap.resolver(NIORandomizedDNSResolver(loop: loop)) }
         let channel =
             numeric.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: address.host, port: address.port)
         return channel.assumeIsolated()
