@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import HoldfastNode
 import HoldfastOperations
+import HoldfastPrimitives
 import Logging
 import TestSupport
 import Testing

@@ -35,12 +35,14 @@ extension EndToEnd {
                 try await expect("entity get nothing a1 --at 1d", "nothing", exit: 66)
 
                 try await expect("entity erase counter --prefix a", "--yes --count 2", exit: 64)
+                try await expect(#"entity erase counter --where "balance">6"#, "1 of 3 entities match", exit: 64)
+                try await expect("entity erase counter --where balance>6", #"a2  {"balance":7}"#, exit: 64)
                 try await expect("entity erase counter --yes", "name one entity", exit: 64)
                 try await expect("entity erase counter b --prefix a --yes", "name one entity", exit: 64)
                 try await expect("entity erase counter --prefix '' --where true --yes", "is empty", exit: 64)
                 try await expect("entity erase counter --prefix a --yes --count 1", "2 entities match, not 1", exit: 65)
-                try await expect("entity erase counter --prefix a --yes --wait", "2 entities match\n2 erased")
-                try await expect("entity erase counter --prefix a --yes", "0 entities match\n0 erased")
+                try await expect("entity erase counter --prefix a --yes --wait", "2 of 3 entities match\n2 erased")
+                try await expect("entity erase counter --prefix a --yes", "0 of 1 entity matches\n0 erased")
                 try await expect("counter sum", "6")
                 try await expect("counter get a1 --at 1d", "was erased", exit: 65)
             }

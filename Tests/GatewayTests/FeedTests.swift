@@ -67,6 +67,7 @@ import Testing
                 "POST", "/v1/events/counter", body: "{\"after\": \"\(position)\", \"limit\": 1000}", at: address)
             #expect(posted.body == news.body)
             #expect(try await keys(feed("?type=incremented&after=\(position)", at: address)).count == 4)
+            #expect(try await feed("?type=Incremented", at: address).message.contains("“incremented”"))
             let others = try await feed("?type=emptied", at: address)
             #expect(keys(others).isEmpty && others.json["more"]?.bool == false, "\(others)")
         }

@@ -57,7 +57,7 @@ import Testing
     @Test func `invalid list requests say what is wrong`() async throws {
         try await GatewayStage.runNode { address in
             for (query, code) in [
-                ("?where=balance%3C3", "bad-expression"),
+                ("?where=balance%3C", "bad-expression"),
                 ("?where=%28SELECT%20sql%20FROM%20sqlite_master%29", "bad-expression"),
                 ("?where=" + String(repeating: "1", count: 1_025), "bad-expression"), ("?limit=0", "malformed"),
                 ("?limit=1025", "malformed"),

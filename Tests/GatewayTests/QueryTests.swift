@@ -49,6 +49,8 @@ import Testing
             let path = "/v1/entities/note/n/find"
             for (method, target, body, status, code) in [
                 ("GET", path, nil, 400, "malformed"), ("GET", path + "?text=a&from=x", nil, 400, "malformed"),
+                ("GET", path + "?text=a&limt=1", nil, 400, "unknown-member"),
+                ("POST", path, #"{"text": "a", "From": 1}"#, 400, "unknown-member"),
                 ("GET", path + "?text=a&from=", nil, 400, "malformed"),
                 ("GET", path + "?text=a&text=b", nil, 400, "malformed"),
                 ("GET", path + "?text=a&consistency=no", nil, 400, "malformed"),

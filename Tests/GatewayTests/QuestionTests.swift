@@ -33,6 +33,9 @@ import Testing
                     "aggregates/counter?prefix=a&sum=balance&min=balance&max=id",
                     #"{"count":3,"sum":9007199254740991,"min":-4,"max":"a3"}"#
                 ),
+                ("aggregates/counter?where=balance%3E100", #"{"count":2}"#),
+                ("aggregates/counter?where=%22balance%22%3E100", #"{"count":2}"#),
+                ("entities/counter/a2/balance?_=1", #"{"reply":2,"revision":1}"#),
                 ("aggregates/counter?where=false&sum=balance&max=balance", #"{"count":0,"sum":0,"max":null}"#),
             ] { #expect(try await ask("GET", path).body == body) }
         }
@@ -43,6 +46,10 @@ import Testing
             for (path, code, words) in [
                 ("aggregates/counter?sum=balance", "bad-expression", "overflows"),
                 ("aggregates/counter?sum=balanse", "bad-expression", "is null"),
+                ("aggregates/counter?where=balanse%3E1", "bad-expression", "it has: balance"),
+                ("entities/counter?order-by=Balance", "bad-expression", "it has: balance"),
+                ("entities/counter/a1/balance?at=2020-01-01T00:00:00Z", "unknown-member", "current state"),
+                ("entities/counter/a1/balance?_=1&Revision=1", "unknown-member", "current state"),
                 ("aggregates/counter?sum=", "malformed", "is empty"),
                 ("aggregates/counter?max=a%00", "bad-expression", "zero byte"),
                 ("aggregates/counter?limit=1", "malformed", "not known"), ("aggregates/none", "unknown-kind", "none"),

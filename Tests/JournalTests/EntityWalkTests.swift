@@ -66,7 +66,7 @@ import Testing
             let rows = [row("a", "1"), unreadable]
             let lists: [(ListResult, String)] = [
                 (.aggregate(max: "n"), ""), (.aggregate(), "STATE->>'n' > 0"), (.ranking(order: "n"), ""),
-                (.revisions, "state->>'n' IS NULL"),
+                (.revisions, "state->>'n' IS NULL"), (.revisions, "n IS NULL"),
             ]
             for (result, condition) in lists {
                 #expect(
@@ -82,5 +82,41 @@ import Testing
     @Test func `a condition with a zero byte is refused`() {
         let condition = "1\0x"
         #expect(throws: ConditionError.zeroByte) { try EntityWalk(EntitySelection(condition: condition, limit: 1)) }
+    }
+
+    private func message(_ result: ListResult = .states, where condition: String = "", members: [String]?) -> String? {
+        var selection = EntitySelection([.condition: condition], as: result, limit: 1)
+        selection.stateMembers = members
+        do throws(ConditionError) {
+            var walk = try EntityWalk(selection)
+            try walk.take(row("a", "1"), isHidden: false, StaleStates())
+            return nil
+        } catch {
+            return error.message
+        }
+    }
+
+    @Test func `a name that no state can have is refused`() {
+        let members = ["n", "tip"]
+        for condition in ["m > 1", "N > 1", #""m" > 1"#, "state->>'m' > 1", "state->>'$.m' > 1", "m IS NULL"] {
+            #expect(message(where: condition, members: members)?.contains("it has: n, tip") == true, "\(condition)")
+        }
+        for result in [ListResult.ranking(order: "m desc"), .ranking(order: "ID"), .aggregate(max: "m")] {
+            #expect(message(result, members: members)?.contains("has no member") == true, "\(result)")
+        }
+        for condition in ["'n' > 1", #"tip < "n""#, #""tip" != "n""#] {
+            #expect(message(where: condition, members: members)?.contains("would be a text") == true, "\(condition)")
+        }
+        for condition in ["tip > 1", "ifnull(state->>'m', 0) > 1", "state->>'m' IS NULL", #"id = "n""#, "tip = 'n'"] {
+            #expect(message(where: condition, members: members) == nil, "\(condition)")
+        }
+        #expect(message(where: "n > 0 AND state->>'m' > 1", members: nil) == nil)
+        #expect(message(where: "m > 1", members: nil) != nil)
+    }
+
+    @Test func `a value in double quotes is the member`() throws {
+        let rows = [row("a", "1"), row("b", "2")]
+        #expect(try page(.ranking(order: #""n" desc"#), rows).entities.map(\.id) == ["b", "a"])
+        #expect(try page(.aggregate(sum: #""n" * 2"#), where: "n > 0", rows).aggregate?.sum == 6)
     }
 }

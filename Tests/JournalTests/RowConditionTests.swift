@@ -34,7 +34,7 @@ import Testing
     }
 
     @Test(arguments: [
-        "", " ", "balance < 10", "state->>'balance' <", "1;", "1; DROP TABLE entities", "1), (2", "1)", "(1", "1 /*",
+        "", " ", "hall.city < 10", "state->>'balance' <", "1;", "1; DROP TABLE entities", "1), (2", "1)", "(1", "1 /*",
         "?4", ":x", "\"", "a\0b",
         "(SELECT sql FROM sqlite_master)", "(SELECT 1 FROM entities)", "(SELECT 1 FROM pragma_table_list)",
         "load_extension('x')",
@@ -72,5 +72,51 @@ import Testing
         }
         #expect(error?.message.contains("too long") == true, "\(error?.message ?? "")")
         #expect(ContinuousClock.now - begun < .seconds(20))
+    }
+
+    @Test(arguments: [
+        ("balance < 10", true), ("balance > 10", false), (#""balance" > 100"#, false), (#"100 < "balance""#, false),
+        (#"abs("balance") = 5"#, true), (#""balance" BETWEEN 1 AND 9"#, true), (#""balance" > revision"#, false),
+        (#"id = 'alice' AND "name" = "x""#, true), (#""name" != 'x'"#, false), ("[balance] = `balance`", true),
+        (#"state->>"balance" = balance"#, true), (#"id = "alice""#, true), (#""alice" = "id""#, true),
+        (#"id IN ("bob", "alice")"#, true), (#"id LIKE "a%" AND id BETWEEN "a" AND "b""#, true),
+        (#"json_extract(state, "$.balance") = 5"#, true), (#"state->'items'->>0 = "a""#, true),
+        (#"EXISTS (SELECT 1 FROM json_each(items) WHERE value = "c" OR "value" = "b")"#, true),
+        (#"date("2026-01-02") > '2026'"#, true), (#"'"balance" > 1' = '"balance" > ' || 1 -- "x" > 1"#, true),
+        ("0 + state->'balance' > 100", false),
+    ])
+    func `members can be named like columns, and texts in double quotes stay texts`(expression: String, expected: Bool)
+        throws
+    {
+        #expect(try holds(expression) == expected)
+    }
+
+    @Test func `a JSON text is not compared with a number`() {
+        #expect(throws: ConditionError.jsonWithNumber) { try holds("id > '' AND state->'balance' > -100") }
+    }
+
+    @Test func `functions whose cost is counted give SQLite's results`() throws {
+        for expression in [
+            "instr(id, 'ic') = 3", "replace(id, 'a', 'A') = 'Alice'", "trim(id, 'ae') = 'lic'", "id GLOB 'a*'",
+            "id LIKE 'AL_CE'", "'a%' LIKE 'a!%' ESCAPE '!'", "printf('%s %.2c', id, 'x') = 'alice xx'",
+            "json_array(json_patch('{}', '{\"a\":1}')) = '[{\"a\":1}]'", "instr(NULL, 'a') IS NULL", "printf() IS NULL",
+        ] { #expect(try holds(expression), "\(expression)") }
+    }
+
+    @Test(arguments: [
+        ("instr(hex(zeroblob(400000)), hex(zeroblob(200000)) || '1')", "a value of more than"),
+        ("instr(hex(zeroblob(30000)), hex(zeroblob(15000)) || '1')", "too long"),
+        ("trim(hex(zeroblob(30000)), printf('%.9000c', 'x') || '0')", "too long"),
+        ("hex(zeroblob(30000)) LIKE '%' || hex(zeroblob(9000)) || '1'", "too long"),
+        ("printf('%.2000000000c', 'x')", "too long"), ("printf('%.*c', 2000000000, 'x')", "too long"),
+    ])
+    func `a single call that would take too long is refused before it runs`(expression: String, reason: String) {
+        let error = #expect(throws: ConditionError.self) { try holds(expression) }
+        #expect(error?.message.contains(reason) == true, "\(error?.message ?? "")")
+    }
+
+    @Test func `a large state can be searched`() throws {
+        let state = #"{"name":"\#(String(repeating: "a", count: 1 << 20))needle"}"#
+        #expect(try holds("name LIKE '%needle' AND instr(upper(state), 'NEEDLE')", state: state))
     }
 }

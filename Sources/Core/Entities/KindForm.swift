@@ -23,6 +23,22 @@ package struct KindForm: Codable, Hashable, Sendable {
         self.members = Dictionary(sorted.prefix(Self.membersMax).map { ($0.key, $0.value) }) { $1 }
     }
 
+    /// The names of the state's own members, sorted; nil if it may have others.
+    package var stateMembers: [String]? {
+        guard members["state"] == "object", members["state.*"] == nil, members.count < Self.membersMax else {
+            return nil
+        }
+        return names(after: "state.")
+    }
+
+    /// Sorted; empty if they are unknown.
+    package var eventNames: [String] { members["event"] == "enum" ? names(after: "event.") : [] }
+
+    private func names(after prefix: String) -> [String] {
+        let paths = members.keys.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
+        return paths.filter { !$0.contains(".") }.sorted()
+    }
+
     /// The first changes from `old` to this form, in words.
     package func difference(from old: KindForm) -> String {
         let changes = changedPaths(from: old).map { path in

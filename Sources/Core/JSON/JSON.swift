@@ -47,6 +47,20 @@ public enum JSON {
         return value
     }
 
+    /// The members that `Value` asks for when it is decoded from this object, and the object's members that it ignores.
+    /// Both are empty if the bytes are no object.
+    package static func members<Value: Decodable>(of _: Value.Type, in bytes: [UInt8])
+        -> (known: [String], ignored: [String])
+    {
+        guard let document = try? Document(bytes), document.tokens[0].kind == .object else { return ([], []) }
+        document.wantedKeys = []
+        _ = try? document.decode(Value.self, at: 0)
+        var seen: Set<String> = []
+        let known = (document.wantedKeys ?? []).filter { seen.insert($0).inserted }
+        guard !document.tokens[0].isRead else { return (known, []) }
+        return (known, document.children(of: 0).filter { !document.tokens[$0].isRead }.map(document.text(at:)))
+    }
+
     /// Throws unless `bytes` are one JSON value and nothing else.
     public static func validate(_ bytes: [UInt8]) throws(JSONError) {
         _ = try Document(bytes)

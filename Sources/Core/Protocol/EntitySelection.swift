@@ -11,7 +11,7 @@ package enum ListParameter: String, CaseIterable, Sendable {
 
     package var summary: String {
         switch self {
-        case .condition: "An SQLite expression over id, revision and state: state->>'balance' < 10"
+        case .condition: "An SQLite expression over id, revision, state and its members: balance < 10"
         case .select: "What to return in place of each state: members, as in title,free, or an SQLite expression."
         case .prefix: "Only ids that begin with it."
         case .order: "Return only the first entities by this member or SQLite expression, as in: balance desc"
@@ -69,6 +69,8 @@ public struct EntitySelection: Hashable, Sendable {
     package var select = ""
     /// Anything but `.states` needs wire version 4.
     package var result = ListResult.states
+    /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
+    package var stateMembers: [String]?
 
     public init(after: [UInt8] = [], prefix: [UInt8] = [], condition: String = "", limit: UInt32) {
         self.after = after

@@ -1,3 +1,4 @@
+package import HoldfastEntities
 public import HoldfastPrimitives
 
 /// A position in a shard's log. The term shows whether it is still the same log, as a restore may have replaced it.
@@ -180,5 +181,16 @@ extension FeedPage {
                     caller: caller.isEmpty ? nil : caller, recordedAt: recordedAt))
         }
         guard reader.isAtEnd else { throw MalformedBytes("there is more behind a page of events") }
+    }
+}
+
+extension EventSelection {
+    /// Refuses a type that is a misspelling of an event's name: a reader would silently pass over all those events.
+    /// Other unknown types may belong to another version of the kind.
+    package static func check(types: [String], against names: [String]) throws(Failure) {
+        for type in types where !names.contains(type) {
+            guard let meant = NearestName.misspelt(as: type, among: names), !types.contains(meant) else { continue }
+            throw Failure(.malformed, "no event is named “\(type)”: did you mean “\(meant)”?")
+        }
     }
 }

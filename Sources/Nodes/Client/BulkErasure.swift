@@ -12,6 +12,9 @@ public struct BulkErasure: Sendable {
     /// How many entities matched.
     public var count: Int { entities.count }
 
+    /// The ids of the entities that matched, shard by shard.
+    public var ids: [String] { entities.map(\.id) }
+
     /// What became of the counted entities. The four other numbers add up to `counted`.
     public struct Report: Encodable, Sendable {
         /// How many entities matched.

@@ -89,7 +89,8 @@ extension Engine {
     func load(_ wanted: ShardRead, for origin: Origin, from replica: Replica) {
         guard let shard = replica.shard else { return respond(to: origin, .failed(.notLeader)) }
         switch wanted {
-        case .entities(let selection):
+        case .entities(var selection):
+            selection.stateMembers = shard.runtime.stateMembers
             // Entities that changed since the checkpoint; the journal has all others.
             guard let changed = shard.changedEntities(where: selection.takes) else {
                 return respond(to: origin, .failed(.notLeader))

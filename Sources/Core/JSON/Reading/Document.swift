@@ -17,6 +17,11 @@ final class Document {
         @exclusivity(unchecked)
     #endif
     private(set) var failedAt = 0
+    /// Unless nil, collects the keys that are looked up in the outermost object.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var wantedKeys: [String]?
 
     /// - Throws: what `Scanner` finds wrong.
     init(_ bytes: [UInt8], depthMax: Int = JSON.documentDepthMax) throws(JSONError) {
@@ -51,8 +56,14 @@ final class Document {
 
     /// The value token of the member `key` of the object at `object`; nil if it has none.
     func member(_ key: String, of object: Int) -> Int? {
+        if wantedKeys != nil, object == 0 { noteWanted(key) }
         var key = key
         return key.withUTF8 { member($0, of: object) }
+    }
+
+    @inline(never)
+    private func noteWanted(_ key: String) {
+        if wantedKeys?.last != key { wantedKeys?.append(key) }
     }
 
     private func member(_ key: UnsafeBufferPointer<UInt8>, of object: Int) -> Int? {

@@ -336,27 +336,63 @@ private func read<Message>(
         return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: isWhole)
     } catch {
         if let failure = error.cause as? Failure, failure.code == .unknownMember { throw failure }
-        if error.code == .unknownMember {
-            throw Failure(
-                .unknownMember,
-                "\(name) has no member “\(error.path)” in the program that serves the entity, and nothing happened. If a newer one is being rolled out, send it again later"
-            )
-        }
+        if error.code == .unknownMember { throw unknownMember(error.path, of: Message.self, named: name, payload) }
         throw Failure(.malformed, "\(name) cannot be read: \(error)")
     }
+}
+
+private func unknownMember(_ path: String, of type: (some Decodable).Type, named name: String, _ payload: [UInt8])
+    -> Failure
+{
+    let (known, ignored) = JSON.members(of: type, in: payload)
+    // A path that leads into a member has other neighbours.
+    let list = ignored.contains(path) ? " It has: \(known.isEmpty ? "none" : known.joined(separator: ", "))." : ""
+    return Failure(
+        .unknownMember,
+        "\(name) has no member “\(path)”, and nothing happened.\(list) Check the name; if it belongs to a newer "
+            + "program, send the command again once that serves the entity")
 }
 
 /// Decodes a query. After a `?`, its members are texts from a URL; each is converted to its member's type.
 private func ask<Message>(
     _ coder: JSONCoder<Message>, named name: String, from payload: [UInt8]
 ) throws(Failure) -> Message {
-    guard payload.first == UInt8(ascii: "?") else { return try read(coder, named: name, from: payload) }
+    var withUnknownMembers: [UInt8]?
+    func decode(_ json: [UInt8]) throws(JSONError) -> Message {
+        do throws(JSONError) { return try coder.decode(json, isWhole: true) } catch {
+            guard error.code == .unknownMember else { throw error }
+            withUnknownMembers = json
+            return try coder.decode(json)
+        }
+    }
+    let query: Message
     do throws(JSONError) {
-        return try JSON.decode(texts: Array(payload.dropFirst())) { (bytes: [UInt8]) throws(JSONError) in
-            try coder.decode(bytes)
+        if payload.first == UInt8(ascii: "?") {
+            query = try JSON.decode(texts: Array(payload.dropFirst()), by: decode)
+        } else {
+            query = try decode(payload.isEmpty ? [0x7B, 0x7D] : payload)
         }
     } catch {
+        if let failure = error.cause as? Failure, failure.code == .unknownMember { throw failure }
         throw Failure(.malformed, "\(name) cannot be read: \(error)")
+    }
+    if let json = withUnknownMembers { try refuseMistakes(in: json, of: Message.self, named: name) }
+    return query
+}
+
+/// A query ignores unknown members, such as a URL's parameter against caches, unless they were meant to change its answer.
+private func refuseMistakes(in json: [UInt8], of type: (some Decodable).Type, named name: String) throws(Failure) {
+    let (known, ignored) = JSON.members(of: type, in: json)
+    for member in ignored.prefix(JSON.textsMax) {
+        if let meant = NearestName.misspelt(as: member, among: known.filter { $0 != member }) {
+            throw Failure(.unknownMember, "\(name) has no member “\(member)”: did you mean “\(meant)”?")
+        }
+        if NearestName.misspelt(as: member, among: ["at", "asOf", "revision"]) != nil {
+            throw Failure(
+                .unknownMember,
+                "\(name) has no member “\(member)”, and a query always sees the current state. For an earlier one, "
+                    + "read the state: GET /v1/entities/KIND/ID?at=… or ?revision=…, or `entity get --at`")
+        }
     }
 }
 

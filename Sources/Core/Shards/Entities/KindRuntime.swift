@@ -86,6 +86,15 @@ public struct KindRuntime: Sendable {
 
     /// Versions begin at 1.
     public var isAbsent: Bool { version == 0 }
+
+    /// Whether it is the built-in kind, and not an application's of that name.
+    var isCounter: Bool { entity == Counter.self }
+
+    /// The names of the state's members; nil if they are not known.
+    package var stateMembers: [String]? { isCounter ? ["balance"] : form?.stateMembers }
+
+    /// Empty if they are not known.
+    package var eventNames: [String] { isCounter ? ["incremented"] : form?.eventNames ?? [] }
 }
 
 extension TypedKind {

@@ -4,6 +4,7 @@ internal import HoldfastJSON
 package import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastShards
 
 extension HTTPOperation {
     /// The events of all entities of a kind, and the consumers and read models that follow them.
@@ -54,6 +55,10 @@ private let feedResponses = Responses.read(
 private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Answer {
     guard query.types.count <= EventSelection.typesMax else {
         throw GatewayError.malformed("at most \(EventSelection.typesMax) types can be named")
+    }
+    if !query.types.isEmpty {
+        let runtime = await request.backend.runningKinds().first { $0.name == request.target.kind }
+        try EventSelection.check(types: query.types, against: runtime?.eventNames ?? [])
     }
     let after = request.lastEventID ?? query.after
     let questions = try await request.questions(about: request.target.kind)

@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastNode
+internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import Logging
 
@@ -91,6 +92,12 @@ final class APIRequest: Sendable {
 
     func body<Body: Decodable>(as type: Body.Type) async throws(GatewayError) -> Body {
         let bytes = try await body()
+        // Other unknown members are ignored. A misspelt one may have been meant to narrow the request.
+        let (known, ignored) = JSON.members(of: type, in: bytes)
+        for member in ignored.prefix(JSON.textsMax) {
+            guard let meant = NearestName.misspelt(as: member, among: known.filter { $0 != member }) else { continue }
+            throw .malformed("the body has a member “\(member)”, and nothing happened: did you mean “\(meant)”?")
+        }
         do throws(JSONError) { return try JSON.decode(type, from: bytes) } catch {
             throw .malformed("the body cannot be read: \(error)")
         }

@@ -113,7 +113,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         discussion: """
             Prints id, revision and state, separated by tabs. The list is read shard by shard, not as of one moment, \
             and ordered by the ids' bytes within a shard. For example:
-              entity list account --where "state->>'balance' < 10"
+              entity list account --where "balance < 10"
               entity list counter --order-by "balance desc" --limit 10
             """)
 
@@ -155,6 +155,11 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
     }
 
     func run() async throws {
+        // It may come from a variable that is not set.
+        for (option, text) in [("--prefix", filter.prefix), ("--where", filter.condition), ("--order-by", orderBy)]
+        where text == "" && !output.json {
+            StandardError.line("\(option) is empty, and has no effect.")
+        }
         let next = try await cluster.withCluster { cluster in
             let timeout = self.cluster.limit
             let questions = try await cluster.questions(about: kind, timeout: timeout)
@@ -287,8 +292,8 @@ struct FilterOptions: ParsableArguments {
 
     @Option(
         name: .customLong("where"),
-        help: ArgumentHelp("Only if this SQLite expression over id, revision and state holds.", valueName: "expression")
-    )
+        help: ArgumentHelp(
+            "Only if this SQLite expression over id, revision, state and its members holds.", valueName: "expression"))
     var condition: String?
 
     /// The options that are given.

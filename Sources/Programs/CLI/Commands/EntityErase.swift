@@ -1,5 +1,6 @@
 import ArgumentParser
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
@@ -14,8 +15,9 @@ struct EntityErase: AsyncParsableCommand {
             mention it, and older backups, are not changed. Nodes that are down erase it when they return; the output \
             lists them.
 
-            With --prefix or --where it first counts the entities that match; without --yes that is all. It erases \
-            only those, and leaves any that change after the count. It is safe to interrupt and to run again.
+            With --prefix or --where it first counts the entities that match, and shows some; without --yes that is \
+            all. It erases only those, and leaves any that change after the count. It is safe to interrupt and to run \
+            again.
             """)
 
     @Argument(help: "The entity's kind, as in counter.")
@@ -97,12 +99,15 @@ struct EntityErase: AsyncParsableCommand {
                 try await questions.prepareErasure(
                     prefix: filter.prefix ?? "", where: filter.condition ?? "", expecting: count)
             }
-            let matches = counted(erasure.count, "entity matches", "entities match")
             guard yes || erasure.count == 0 else {
-                throw CommandFailure.usage(
-                    "\(matches), and erasing cannot be undone. To go ahead, add: --yes --count \(erasure.count)")
+                let preview = try await preview(of: erasure, questions)
+                let question = "Erasing cannot be undone. To go ahead, add: --yes --count \(erasure.count)"
+                throw CommandFailure.usage((preview + [question]).joined(separator: "\n"))
             }
-            if !output.json { StandardOutput.line(matches) }
+            if !output.json {
+                // The output of a job is often kept, and must not preserve what is erased.
+                StandardOutput.line(try await matches(of: erasure, questions))
+            }
             StandardOutput.flush()
             // A signal waits for the erasures under way, so that the numbers are true.
             let stop = StopSignal()
@@ -123,6 +128,27 @@ struct EntityErase: AsyncParsableCommand {
             if wait { try await output.whileWaiting("wiping") { try await waitUntilWiped(report, questions) } }
         }
     }
+
+    /// `3 of 12 entities match`, which shows a condition that holds for all.
+    private func matches(of erasure: BulkErasure, _ questions: KindQuestions) async throws -> String {
+        let total = try await output.whileWaiting("counting") { try await questions.aggregate([:]).count }
+        return "\(erasure.count) of \(counted(total, "entity matches", "entities match"))"
+    }
+
+    /// The count, and the first matches with their states.
+    private func preview(of erasure: BulkErasure, _ questions: KindQuestions) async throws -> [String] {
+        var lines = [try await matches(of: erasure, questions) + (erasure.count > Self.shownMax ? ", such as:" : ":")]
+        for id in erasure.ids.prefix(Self.shownMax) {
+            // An id is the first of those that begin with it.
+            let selection = EntitySelection([.prefix: id], limit: 1)
+            let page = try await questions.entities(in: try EntityID(id).shard(of: questions.shards), selection)
+            let state = page.entities.first { $0.id == id }?.state?.description ?? ""
+            lines.append("  " + Printable.text("\(id)  \(state.prefix(100))\(state.count > 100 ? "…" : "")"))
+        }
+        return lines
+    }
+
+    private static let shownMax = 5
 
     private static func summary(of report: BulkErasure.Report) -> String {
         let others = [

@@ -6,6 +6,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastProcesses
 import HoldfastProtocol
+import HoldfastSchemas
 import Synchronization
 
 struct EventsFollow: AsyncParsableCommand, ShowingCommand {
@@ -76,6 +77,9 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     private var revision: UInt64? { after.flatMap { WholeNumber.parse($0, as: UInt64.self) } }
 
     func run() async throws {
+        if !type.isEmpty, let entity = Program.current.kinds.first(where: { $0.kind == kind }) {
+            try EventSelection.check(types: type, against: EntitySchema(entity).eventCases.map(\.name))
+        }
         let shown = OutputPosition(after)
         let progress = ConsumerProgress()
         try await withThrowingTaskGroup(of: Void.self) { group in

@@ -182,29 +182,3 @@ struct UnknownCommand: Hashable {
         return "“\(word)” is not a command of \(group)\(guess) \(list) `\(group) --help` says what they do."
     }
 }
-
-/// Suggests a correction for a misspelt name.
-enum NearestName {
-    /// The name with the fewest changed letters, if they are few; the first one if several are equal.
-    static func of(_ text: String, among names: [String]) -> String? {
-        let best = names.map { ($0, distance(text, $0)) }.min { $0.1 < $1.1 }
-        guard let best, best.1 <= max(1, text.count / 3) else { return nil }
-        return best.0
-    }
-
-    /// The number of letters to add, drop or replace (Levenshtein distance).
-    static func distance(_ left: String, _ right: String) -> Int {
-        let right = Array(right)
-        var row = Array(0...right.count)
-        for (line, letter) in left.enumerated() {
-            var corner = row[0]
-            row[0] = line + 1
-            for column in right.indices {
-                let replaced = corner + (letter == right[column] ? 0 : 1)
-                corner = row[column + 1]
-                row[column + 1] = min(replaced, row[column] + 1, corner + 1)
-            }
-        }
-        return row[right.count]
-    }
-}

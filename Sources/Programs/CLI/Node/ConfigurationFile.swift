@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastOperations
+import HoldfastPrimitives
 import HoldfastProcesses
 import Yams
 

@@ -11,6 +11,10 @@ struct EntityWalk {
     private let needsStates: Bool
     private let select: RowCondition?
     private var result: Result
+    /// The expressions of `result`.
+    private let values: [RowCondition]
+    private let stateMembers: [String]?
+    private var hasCheckedNames = false
     private let end = ContinuousClock.now + Self.timeMax
     private var last: [UInt8] = []
     private var count = 0
@@ -53,7 +57,9 @@ struct EntityWalk {
             result = .aggregate(sum: values[0], min: values[1], max: values[2])
         }
         isExact = if case .list = result { false } else { true }
-        needsStates = values.contains { $0?.usesState ?? false }
+        self.values = values.compactMap { $0 }
+        needsStates = self.values.contains(where: \.usesState)
+        stateMembers = selection.stateMembers
     }
 
     /// Whether to poll `isWanted` now.
@@ -77,9 +83,17 @@ struct EntityWalk {
             if needsStates, !isReadable { throw .unreadable(row.entity) }
             try add(row.entity, stored, state)
         }
+        if !hasCheckedNames, let state, stored.revision > 0 {
+            try condition?.checkNames(among: stateMembers, state: state)
+            for value in values { try value.checkNames(among: stateMembers, state: state) }
+            hasCheckedNames = true
+        }
+        // An expression may use up the page's time with a single row.
+        let readsClock = isCheckDue || condition != nil || select != nil || !values.isEmpty
+        let size = ranking?.bytes ?? bytes
         isFull =
-            entities.count >= limit
-            || ranking?.bytes ?? bytes >= EntitySelection.pageBytesMax || (isCheckDue && ContinuousClock.now >= end)
+            entities.count >= limit || size >= EntitySelection.pageBytesMax
+            || (readsClock && ContinuousClock.now >= end)
     }
 
     private mutating func add(_ id: [UInt8], _ stored: StoredState, _ state: [UInt8]?) throws(ConditionError) {

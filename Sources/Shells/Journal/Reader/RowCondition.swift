@@ -5,58 +5,66 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 
-/// An SQLite expression over an entity's `id`, `revision` and `state`, written by a client: a list's `where`,
-/// `select` or `order-by`, or the value for an aggregate.
+/// An SQLite expression over an entity's `id`, `revision`, `state` and the state's members, written by a client: a
+/// list's `where`, `select` or `order-by`, or the value for an aggregate.
 ///
 /// It runs in an empty in-memory database. An authorizer only allows it functions, and `json_each` and `json_tree` over
-/// its input. Its length, steps, time and the size of values are limited.
+/// its input. `ExpressionBudget` limits its cost.
 /// - SeeAlso: https://www.sqlite.org/lang_expr.html, https://www.sqlite.org/c3ref/set_authorizer.html
 final class RowCondition {
     private let connection: Connection
     private let statement: OpaquePointer
-    private let budget = Budget()
+    private let budget: ExpressionBudget
+    private let text: ExpressionText
+    /// The members that it names like columns.
+    private let members: [String]
     /// False if the expression surely does not depend on the state.
     let usesState: Bool
 
-    private static let valueBytesMax: Int32 = 8 << 20
     private static let scalarBytesMax = 1_024
 
     /// A condition, for `holds`.
     convenience init(_ expression: String) throws(ConditionError) {
         // The line breaks end any comment in the expression.
-        try self.init(expression, column: "(\n\(expression)\n) IS TRUE")
+        try self.init(expression) { "(\n\($0)\n) IS TRUE" }
     }
 
     /// An expression, or names of the state's members with commas between, for `value`.
     convenience init(select text: String) throws(ConditionError) {
-        let names = text.split(separator: ",", omittingEmptySubsequences: false).map { $0.split(separator: " ") }
-        let isList = names.allSatisfy { words in
-            words.count == 1 && Self.isName(words[0])
-        }
-        let members = names.joined().map { "'\($0)', state->'$.\($0)'" }.joined(separator: ", ")
-        try self.init(text, column: isList ? "json_object(\(members))" : "json_quote((\n\(text)\n))")
+        let parts = text.split(separator: ",", omittingEmptySubsequences: false)
+        let names = parts.compactMap(Self.name(in:))
+        let members = names.map { "'\($0)', state->'$.\($0)'" }.joined(separator: ", ")
+        try self.init(text) { names.count == parts.count ? "json_object(\(members))" : "json_quote((\n\($0)\n))" }
     }
 
     /// An expression, or the name of one of the state's members, for `scalar` and `integer`.
     convenience init(value text: String) throws(ConditionError) {
+        var expression = text
+        if let name = Self.name(in: text[...]), !name.allSatisfy(\.isNumber), !["id", "revision"].contains(name) {
+            expression = "state->>'$.\(name)'"
+        }
+        try self.init(expression) { "(\n\($0)\n)" }
+    }
+
+    /// The text's only word, without double quotes; nil if it is not a name.
+    private static func name(in text: Substring) -> Substring? {
         let words = text.split(whereSeparator: \.isWhitespace)
-        let isMember =
-            words.count == 1 && Self.isName(words[0]) && !words[0].allSatisfy(\.isNumber)
-            && !["id", "revision"].contains(words[0])
-        try self.init(text, column: isMember ? "state->>'$.\(words[0])'" : "(\n\(text)\n)")
+        guard words.count == 1 else { return nil }
+        let isQuoted = words[0].hasPrefix("\"") && words[0].hasSuffix("\"")
+        let name = isQuoted ? words[0].dropFirst().dropLast() : words[0]
+        return ExpressionText.isName(name) ? name : nil
     }
 
-    private static func isName(_ word: Substring) -> Bool {
-        word.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" }
-    }
-
-    private init(_ expression: String, column: String) throws(ConditionError) {
-        usesState = column.lowercased().utf8.firstRange(of: "state".utf8) != nil
+    /// - Parameter column: makes the statement's only column of the expression.
+    private init(_ expression: String, column: (String) -> String) throws(ConditionError) {
         guard expression.utf8.count <= EntitySelection.conditionBytesMax else {
             throw ConditionError(
                 "it has \(expression.utf8.count) bytes, and \(EntitySelection.conditionBytesMax) are allowed")
         }
         guard !expression.utf8.contains(0) else { throw .zeroByte }
+        let text = ExpressionText(expression)
+        guard !text.comparesJSONWithNumber else { throw .jsonWithNumber }
+        let column = column(text.sql)
         let connection: Connection
         do throws(JournalError) {
             connection = try Connection(path: ":memory:", access: .create)
@@ -66,22 +74,22 @@ final class RowCondition {
             throw ConditionError("SQLite cannot evaluate it: \(error.message)")
         }
         let handle = connection.handle
-        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Self.valueBytesMax)
+        budget = try ExpressionBudget(for: handle)
         sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 3)
         sqlite3_set_authorizer(
             handle, { _, action, first, second, _, _ in RowCondition.authorize(action, first, second) }, nil)
-        let row = "(SELECT ?1 AS id, ?2 AS revision, ?3 AS state)"
-        let sql = "SELECT \(column) FROM \(row)"
-        var prepared: OpaquePointer?
-        let result = sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &prepared, nil)
-        guard result == SQLITE_OK, let prepared else { throw ConditionError(String(cString: sqlite3_errmsg(handle))) }
+        let (prepared, members) = try Self.prepare(column, in: handle)
         statement = prepared
+        self.members = members
+        self.text = text
         self.connection = connection
+        usesState = !members.isEmpty || column.lowercased().utf8.firstRange(of: "state".utf8) != nil
         guard sqlite3_column_count(prepared) == 1 else { throw ConditionError("it is more than one expression") }
         // An aggregate function would see one entity at a time. SQLite finds them in WHERE, which allows none.
         var filter: OpaquePointer?
         defer { sqlite3_finalize(filter) }
-        if sqlite3_prepare_v3(handle, "SELECT 1 FROM \(row) WHERE \(column)", -1, 0, &filter, nil) != SQLITE_OK,
+        let filtering = "SELECT 1 FROM \(Self.row(with: members)) WHERE \(column)"
+        if sqlite3_prepare_v3(handle, filtering, -1, 0, &filter, nil) != SQLITE_OK,
             String(cString: sqlite3_errmsg(handle)).hasPrefix("misuse of")
         {
             throw .aggregateFunction
@@ -91,8 +99,47 @@ final class RowCondition {
         where sqlite3_bind_parameter_name(prepared, parameter)?.pointee != CChar(UInt8(ascii: "?")) {
             throw ConditionError("it has a parameter, and parameters are not supported")
         }
-        sqlite3_progress_handler(
-            handle, Budget.stepsAtOnce, { Budget.spend($0) }, Unmanaged.passUnretained(budget).toOpaque())
+    }
+
+    private static func row(with members: [String]) -> String {
+        let columns = members.map { ", ?3->>'$.\"\($0)\"' AS `\($0)`" }.joined()
+        return "(SELECT ?1 AS id, ?2 AS revision, ?3 AS state\(columns))"
+    }
+
+    /// Takes each column that SQLite misses as a member of the state.
+    private static func prepare(_ column: String, in handle: OpaquePointer) throws(ConditionError)
+        -> (statement: OpaquePointer, members: [String])
+    {
+        let missing = "no such column: "
+        var members: [String] = []
+        while true {
+            var prepared: OpaquePointer?
+            let sql = "SELECT \(column) FROM \(row(with: members))"
+            let result = sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &prepared, nil)
+            if result == SQLITE_OK, let prepared { return (prepared, members) }
+            let message = String(cString: sqlite3_errmsg(handle))
+            let name = String(message.dropFirst(missing.count))
+            guard message.hasPrefix(missing), ExpressionText.isName(name), !members.contains(name) else {
+                throw ConditionError(message)
+            }
+            members.append(name)
+        }
+    }
+
+    /// Refuses names that would silently be null, and texts that were meant as members.
+    /// - Parameters:
+    ///   - known: the members that the kind's states can have; nil if they are unknown.
+    ///   - state: any state of the kind, as a type may write members that it does not read.
+    func checkNames(among known: [String]?, state: [UInt8]) throws(ConditionError) {
+        let declared = Set(known ?? [])
+        // Without the kind's members, a path may name an optional one that this state lacks.
+        let wanted = known == nil ? members : members + text.requiredMembers
+        guard !declared.isSuperset(of: wanted) || !text.doubtfulTexts.isEmpty,
+            let present = try? JSON.decode([String: JSONText].self, from: state).keys
+        else { return }
+        let names = declared.union(present)
+        if let name = wanted.first(where: { !names.contains($0) }) { throw .noMember(name, among: names.sorted()) }
+        if let name = text.doubtfulTexts.first(where: names.contains) { throw .textOrMember(name) }
     }
 
     /// Answers SQLite's authorizer for each operation in the expression.
@@ -170,17 +217,21 @@ final class RowCondition {
 
     /// Evaluates the statement; false if it has no row.
     private func step(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
+        budget.begin(stateBytes: state?.count ?? 0)
         var isBound =
             Self.bind(statement, 1, id) && sqlite3_bind_int64(statement, 2, Int64(bitPattern: revision)) == SQLITE_OK
         if let state { isBound = Self.bind(statement, 3, state) && isBound } else { sqlite3_bind_null(statement, 3) }
         guard isBound else {
             throw ConditionError("the state of “\(String(decoding: id, as: UTF8.self))” is too long for it")
         }
-        budget.begin()
         switch sqlite3_step(statement) {
         case SQLITE_ROW: return true
         case SQLITE_DONE: return false
         case SQLITE_INTERRUPT: throw ConditionError("it takes too long for “\(String(decoding: id, as: UTF8.self))”")
+        case SQLITE_TOOBIG:
+            throw ConditionError(
+                "it makes a value of more than \(budget.valueBytesMax) bytes for “\(String(decoding: id, as: UTF8.self))”"
+            )
         default: throw ConditionError(String(cString: sqlite3_errmsg(connection.handle)))
         }
     }
@@ -199,30 +250,6 @@ final class RowCondition {
     }
 }
 
-/// Limits one evaluation. SQLite calls it after a fixed number of steps.
-private final class Budget {
-    static let stepsAtOnce: Int32 = 1_000
-    private static let callsMax = 1_000
-    private static let timeMax = Duration.milliseconds(100)
-    private var calls = 0
-    private var end = ContinuousClock.now
-
-    func begin() { calls = 0 }
-
-    /// - Parameter budget: must live as long as the connection.
-    static func spend(_ budget: UnsafeMutableRawPointer?) -> Int32 {
-        guard let budget else { return 1 }
-        return Unmanaged<Budget>.fromOpaque(budget).takeUnretainedValue().isSpent() ? 1 : 0
-    }
-
-    private func isSpent() -> Bool {
-        // Most evaluations end before the first call, so the clock is only read here.
-        if calls == 0 { end = .now + Self.timeMax }
-        calls += 1
-        return calls > Self.callsMax || ContinuousClock.now > end
-    }
-}
-
 /// Why an expression cannot be used, worded for its author.
 public struct ConditionError: Error, Hashable, Sendable {
     public var message: String
@@ -230,7 +257,7 @@ public struct ConditionError: Error, Hashable, Sendable {
 
     init(_ reason: String) {
         message =
-            "the expression cannot be used: \(reason). Write an SQLite expression over id, revision and state, as in state->>'balance' < 10"
+            "the expression cannot be used: \(reason). Write an SQLite expression over id, revision, state and its members, as in balance < 10"
     }
 
     private init(message: String, code: Failure.Code = .badExpression) { (self.message, self.code) = (message, code) }
@@ -241,6 +268,23 @@ public struct ConditionError: Error, Hashable, Sendable {
     static let aggregateFunction = ConditionError(
         message: "the expression cannot be used: it has an aggregate function, but sees one entity at a time. "
             + "For a sum, count, min or max of many, use `holdfast entity aggregate` or /v1/aggregates")
+
+    static let jsonWithNumber = ConditionError(
+        message: "the expression cannot be used: -> gives a JSON text, which is greater than every number. "
+            + "Write ->> instead, or only the member's name")
+
+    static func noMember(_ name: String, among names: [String]) -> ConditionError {
+        ConditionError(
+            message: "the expression cannot be used: the state has no member “\(name)”; it has: "
+                + "\(names.prefix(30).joined(separator: ", ")). Write a text in single quotes, and a member that may "
+                + "be missing as in ifnull(state->>'\(name)', 0)")
+    }
+
+    static func textOrMember(_ name: String) -> ConditionError {
+        ConditionError(
+            message: "the expression cannot be used: “\(name)” is a member of the state, but in these quotes it would "
+                + "be a text. Write the member without quotes, or compare a member with a text in single quotes")
+    }
 
     static func value(of id: [UInt8], _ problem: String) -> ConditionError {
         ConditionError(

@@ -1,0 +1,153 @@
+import CHoldfastSQLite
+
+/// Limits what a caller's expression may cost for one entity.
+///
+/// SQLite can only be interrupted between two steps, and one call of a function is one step. So values are limited by the
+/// size of the state, which bounds the functions that take linear time. The others are replaced by versions that count
+/// their worst case first.
+final class ExpressionBudget {
+    private(set) var valueBytesMax = 0
+
+    private let handle: OpaquePointer
+    private var functions: [CostlyFunction] = []
+    private var checks = 0
+    private var end = ContinuousClock.now
+    /// In comparisons of two characters.
+    private var workLeft = 0
+
+    private static let stepsPerCheck: Int32 = 100
+    private static let checksMax = 10_000
+    private static let timeMax = Duration.milliseconds(100)
+    private static let valueBytes = (base: 64 << 10, perStateByte: 4, max: 8 << 20)
+    private static let work = (base: 10_000_000, perStateByte: 64)
+
+    /// - Parameter handle: a connection that evaluates nothing once this object is gone.
+    init(for handle: OpaquePointer) throws(ConditionError) {
+        self.handle = handle
+        sqlite3_progress_handler(
+            handle, Self.stepsPerCheck, { ExpressionBudget.check($0) }, Unmanaged.passUnretained(self).toOpaque())
+        functions = CostlyFunction.all(charging: self)
+        for function in functions { try function.replaceBuiltIn(in: handle) }
+    }
+
+    /// Call it before each evaluation.
+    func begin(stateBytes: Int) {
+        checks = 0
+        workLeft = Self.work.base + Self.work.perStateByte * stateBytes
+        valueBytesMax = min(Self.valueBytes.max, Self.valueBytes.base + Self.valueBytes.perStateByte * stateBytes)
+        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(valueBytesMax))
+    }
+
+    /// False if so much is not left.
+    fileprivate func spend(_ work: Int) -> Bool {
+        guard work <= workLeft else { return false }
+        workLeft -= work
+        return true
+    }
+
+    private static func check(_ budget: UnsafeMutableRawPointer?) -> Int32 {
+        guard let budget else { return 1 }
+        return Unmanaged<ExpressionBudget>.fromOpaque(budget).takeUnretainedValue().isSpent() ? 1 : 0
+    }
+
+    private func isSpent() -> Bool {
+        // Most evaluations end before the first check, so the clock is only read here.
+        if checks == 0 { end = .now + Self.timeMax }
+        checks += 1
+        return checks > Self.checksMax || ContinuousClock.now > end
+    }
+}
+
+/// One of SQLite's functions whose time can grow faster than its arguments. It runs the built-in one in a connection of
+/// its own, so the results are SQLite's.
+private final class CostlyFunction {
+    typealias Arguments = UnsafeBufferPointer<OpaquePointer?>
+
+    private let name: String
+    /// -1 for any number.
+    private let argumentCounts: [Int32]
+    private let worstCase: (Arguments) -> Int
+    private unowned let budget: ExpressionBudget
+    private var connection: Connection?
+    /// By the number of arguments. The connection finalizes them when it closes.
+    private var statements: [Int: OpaquePointer] = [:]
+
+    private init(
+        _ name: String, _ argumentCounts: [Int32], _ budget: ExpressionBudget, worstCase: @escaping (Arguments) -> Int
+    ) {
+        self.name = name
+        self.argumentCounts = argumentCounts
+        self.budget = budget
+        self.worstCase = worstCase
+    }
+
+    static func all(charging budget: ExpressionBudget) -> [CostlyFunction] {
+        func pairs(_ arguments: Arguments) -> Int {
+            Int(sqlite3_value_bytes(arguments[0])) * Int(sqlite3_value_bytes(arguments[1]))
+        }
+        // These compare many bytes at a time.
+        let searches = [("instr", 2), ("replace", 3), ("json_patch", 2), ("jsonb_patch", 2)].map { name, count in
+            CostlyFunction(name, [Int32(count)], budget) { pairs($0) / 16 }
+        }
+        let patterns = ["glob", "trim", "ltrim", "rtrim", "unhex"].map {
+            CostlyFunction($0, [2], budget, worstCase: pairs)
+        }
+        let formats = ["printf", "format"].map { CostlyFunction($0, [-1], budget, worstCase: repetitions) }
+        return searches + patterns + formats + [CostlyFunction("like", [2, 3], budget, worstCase: pairs)]
+    }
+
+    /// `%.9c` repeats a character nine times, and SQLite goes on counting when the result is too long already.
+    private static func repetitions(_ arguments: Arguments) -> Int {
+        guard let start = arguments.first.flatMap({ sqlite3_value_text($0) }) else { return 0 }
+        let format = UnsafeBufferPointer(start: start, count: Int(sqlite3_value_bytes(arguments[0])))
+        let largest = arguments.dropFirst().map { sqlite3_value_int64($0).magnitude }.max() ?? 0
+        var sum = 0
+        for conversion in format.split(separator: UInt8(ascii: "%")) {
+            let options = conversion.prefix { "0123456789.*-+ #!,l".utf8.contains($0) }
+            guard conversion.dropFirst(options.count).first == UInt8(ascii: "c") else { continue }
+            let text = String(decoding: options, as: UTF8.self)
+            let counts = text.split { !$0.isNumber }.map { UInt64($0) ?? .max } + (text.contains("*") ? [largest] : [])
+            sum += Int(Int32(clamping: counts.max() ?? 0))
+        }
+        return sum
+    }
+
+    func replaceBuiltIn(in handle: OpaquePointer) throws(ConditionError) {
+        for count in argumentCounts {
+            let result = sqlite3_create_function_v2(
+                handle, name, count, SQLITE_UTF8 | SQLITE_DETERMINISTIC, Unmanaged.passUnretained(self).toOpaque(),
+                { context, count, values in
+                    Unmanaged<CostlyFunction>.fromOpaque(sqlite3_user_data(context)).takeUnretainedValue()
+                        .call(with: Arguments(start: values, count: Int(count)), in: context)
+                }, nil, nil, nil)
+            guard result == SQLITE_OK else { throw ConditionError("SQLite cannot evaluate it: error \(result)") }
+        }
+    }
+
+    private func call(with arguments: Arguments, in context: OpaquePointer?) {
+        guard budget.spend(worstCase(arguments)) else { return sqlite3_result_error_code(context, SQLITE_INTERRUPT) }
+        if connection == nil { connection = try? Connection(path: ":memory:", access: .create) }
+        guard let handle = connection?.handle else { return sqlite3_result_error_nomem(context) }
+        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(budget.valueBytesMax))
+        guard let statement = statement(for: arguments.count, in: handle) else {
+            return sqlite3_result_error(context, sqlite3_errmsg(handle), -1)
+        }
+        defer { sqlite3_reset(statement) }
+        for (position, value) in arguments.enumerated()
+        where sqlite3_bind_value(statement, Int32(position + 1), value) != SQLITE_OK {
+            return sqlite3_result_error_toobig(context)
+        }
+        switch sqlite3_step(statement) {
+        case SQLITE_ROW: sqlite3_result_value(context, sqlite3_column_value(statement, 0))
+        case SQLITE_TOOBIG: sqlite3_result_error_toobig(context)
+        default: sqlite3_result_error(context, sqlite3_errmsg(handle), -1)
+        }
+    }
+
+    private func statement(for count: Int, in handle: OpaquePointer) -> OpaquePointer? {
+        if let statement = statements[count] { return statement }
+        let parameters = repeatElement("?", count: count).joined(separator: ", ")
+        sqlite3_prepare_v3(handle, "SELECT \(name)(\(parameters))", -1, 0, &statements[count], nil)
+        return statements[count]
+    }
+}
