@@ -66,6 +66,35 @@ import Testing
         #expect(try owner(in: cluster).openWork.isEmpty)
     }
 
+    /// The timer is suspended, so it is late however many ticks pass.
+    @Test func `a command after the window's end counts in a new one, although the timer is late`() throws {
+        let later = [(try request(add), "1"), (try request(Counter.Increment(by: 1)), "1")]
+        for (command, reply) in later + [(try request(Counter.SetBalance(to: 1)), "0")] {
+            let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+            #expect(try send(request(Counter.Add(by: 3, expiresIn: 1)), to: cluster) == ["3"])
+            try cluster.order(.holdTimers(before: cluster.now.nanoseconds / 1_000_000 + 2_000))
+            try cluster.pass(.seconds(3))
+            #expect(try balance(cluster) == "3")
+            #expect(try send(command, request(add), to: cluster) == [reply, "2"])
+            try cluster.order(.releaseTimers)
+            try cluster.pass(.seconds(9))
+            #expect(try balance(cluster) == "2")
+            try cluster.pass(.seconds(2))
+            #expect(try balance(cluster) == "0")
+        }
+    }
+
+    @Test func `a command is turned away if its window has ended before the first one is committed`() throws {
+        let node = try LoneNode()
+        let add = try request(Counter.Add(by: 1, expiresIn: 1))
+        node.turn { engine in
+            engine.request(add, token: 1_001)
+            engine.beginTurn(now: node.now, wall: WallTime(milliseconds: 60_000))
+            engine.request(add, token: 1_002)
+        }
+        #expect([text(node.responses[1_001]), text(node.responses[1_002])] == ["1", "overloaded"])
+    }
+
     @Test func `set cancels an expiry, and the next step starts another`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
         let set = try request(Counter.SetBalance(to: .min))

@@ -56,7 +56,7 @@ import Testing
         "/v1/entities/{kind}": .refused, "/v1/events/{kind}": .refused, "/v1/entities/{kind}/{id}": .refused,
         "/v1/entities/{kind}/{id}/events": .refused,
         "/v1/entities/{kind}/{id}/{name}": .refused,
-        "/v1/batch": .refusesEach, "/v1/aggregates/{kind}": .refused,
+        "/v1/batch": .refusesEach, "/v1/aggregates/{kind}": .refused, "/v1/timers/{kind}/{id}": .refused,
         "/v1/cluster": .refused, "/v1/projections": .refused, "/metrics": .refused, "/v1/effects": .refused,
         "/v1/projections/rebuild": .refused, "/v1/projections/skip": .refused,
         "/v1/effects/pause": .refused,

@@ -44,7 +44,7 @@ import Testing
                 ("GET", "/healthz", nil, nil), ("GET", "/readyz", nil, nil), ("GET", "/", nil, nil),
                 ("GET", "/v1/entities/counter/a", nil, .read), ("HEAD", "/v1/entities/counter/a", nil, .read),
                 ("GET", "/v1/entities/counter/a/events", nil, .read), ("GET", "/v1/cluster", nil, .read),
-                ("GET", "/metrics", nil, .read),
+                ("GET", "/metrics", nil, .read), ("GET", "/v1/timers/counter/a", nil, .read),
                 ("GET", "/openapi.json", nil, .read),
                 ("POST", "/v1/entities/counter/a/increment", #"{"by": 1}"#, .write),
                 ("POST", "/v1/cluster/move", #"{"shard": "counter/0", "node": 1}"#, .operate),

@@ -1,4 +1,5 @@
 import HoldfastJSON
+import HoldfastPrimitives
 import TestSupport
 import Testing
 
@@ -37,6 +38,34 @@ import Testing
             let other = try await HTTPAnswer.to(
                 "POST", Self.path + "/increment", body: #"{"by":1,"note":5}"#, at: address)
             #expect(other.json["reply"] == 1)
+        }
+    }
+
+    @Test func `a caller learns when its window ends`() async throws {
+        try await GatewayStage.runNode { address in
+            func add(_ body: String, to path: String = Self.path) async throws -> HTTPAnswer {
+                try await .to("POST", path + "/add", body: body, at: address)
+            }
+            let call = #"{"by":1,"max":1,"expiresIn":3600}"#
+            #expect(try await add(call).status == 200)
+            let refused = try await add(call)
+            let seconds = try #require(refused.fields["retry-after"].flatMap { Int($0) }, "\(refused)")
+            #expect(refused.status == 422 && (3_000...3_601).contains(seconds))
+            let end = try #require(refused.json["error"]?["refusal"]?["expiresAt"]?.integer)
+            let timers = try await HTTPAnswer.to("GET", "/v1/timers/counter/a", at: address)
+            #expect(timers.json["timers"]?[0]?["due"]?.string == Timestamp.iso8601(milliseconds: end), "\(timers)")
+            let quota = try await add(#"{"by":2,"max":1}"#, to: "/v1/entities/counter/b")
+            #expect(quota.status == 422 && quota.fields["retry-after"] == nil)
+        }
+    }
+
+    @Test func `a misspelt member is refused with the right names`() async throws {
+        try await GatewayStage.runNode { address in
+            let add = try await HTTPAnswer.to("POST", Self.path + "/add", body: #"{"by":1,"maximum":5}"#, at: address)
+            #expect(add.errorCode == "unknown-member" && add.message.contains("by, min, max, expiresIn"), "\(add)")
+            let body = #"{"all":true,"handlr":"mail"}"#
+            let retry = try await HTTPAnswer.to("POST", "/v1/outbox/retry", body: body, at: address)
+            #expect(retry.status == 400 && retry.message.contains("“handler”"), "\(retry)")
         }
     }
 }

@@ -72,10 +72,30 @@ extension Engine {
         let command = EntityCommand(
             kind: replica.kind, entity: Array(item.entity.utf8), name: followUp.command,
             payload: followUp.payload.bytes, request: nil)
+        submit(request(command, completing: item, in: replica), to: replica)
+    }
+
+    private func request(_ command: EntityCommand, completing item: WorkItem, in replica: Replica) -> OpenRequest {
         var pending = OpenRequest(
             request: .command(command), origin: .work(replica.group, item.id, isDelivery: false), arrived: now)
         pending.work = item.id
-        submit(pending, to: replica)
+        return pending
+    }
+
+    /// Decides a counter's overdue expiry ahead of all requests that wait for the counter.
+    /// - Returns: false if it cannot be put into the log now.
+    @inline(never)
+    func expire(_ counter: [UInt8], in replica: Replica) -> Bool {
+        guard let item = replica.shard!.expiryTimer(of: counter), case .timer(let order) = item.order else {
+            return false
+        }
+        let command = EntityCommand(
+            kind: replica.kind, entity: counter, name: order.command, payload: order.payload.bytes, request: nil)
+        var pending = request(command, completing: item, in: replica)
+        // The built-in code cannot crash, and a trial would let the caller's command overtake it.
+        pending.trial = .survived
+        decide(command, pending, replica)
+        return !replica.shard!.hasOverdueExpiry(counter, wall: time, at: now)
     }
 
     /// The answer to a message, or to a command that the shard sent itself.

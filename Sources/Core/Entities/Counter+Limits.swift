@@ -17,7 +17,8 @@ extension Counter {
         public var min: Int64?
         /// A positive amount is refused if the balance would end above this.
         public var max: Int64?
-        /// Seconds until the balance returns to 0, from 1 to 100 years. An expiry that is pending keeps its time.
+        /// Seconds until the balance returns to 0, from 1 to 100 years. An expiry that is pending keeps its time, and
+        /// takes effect before any later command.
         public var expiresIn: Int64?
 
         package static let expiryRange: ClosedRange<Int64> = 1...100 * 365 * 86_400
@@ -40,7 +41,7 @@ extension Counter {
             }
             let decision = Decision(Event.incremented(by: by), reply: sum)
             guard let expiresIn else { return decision }
-            return decision.after(.seconds(expiresIn), as: Expire.timer, send: Expire(), unlessPending: true)
+            return decision.after(.seconds(expiresIn), as: Counter.expiryTimer, send: Expire(), unlessPending: true)
         }
     }
 
@@ -53,14 +54,14 @@ extension Counter {
         public init(to: Int64) { self.to = to }
 
         public func decide(_ counter: Counter) -> Decision<Event, Int64> {
-            Decision(events: counter.events(leadingTo: to), reply: counter.balance).cancel(Expire.timer)
+            Decision(events: counter.events(leadingTo: to), reply: counter.balance).cancel(Counter.expiryTimer)
         }
     }
 
+    package static let expiryTimer = "expiry"
+
     /// The command of the expiry's timer.
     struct Expire: OwnCommand {
-        static let timer = "expiry"
-
         func decide(_ counter: Counter) -> Decision<Event, Done> {
             Decision(events: counter.balance == 0 ? [] : counter.events(leadingTo: 0), reply: Done())
         }
@@ -76,6 +77,8 @@ extension Counter {
         public var min: Int64?
         /// The limit, if the amount is positive.
         public var max: Int64?
+        /// When the balance returns to 0; nil if no expiry is pending. Refusals that differ only in this are equal.
+        public var expiresAt: Moment?
 
         /// The refusal to add `by` to `balance`.
         public init(balance: Int64, by: Int64, min: Int64? = nil, max: Int64? = nil) {
@@ -88,6 +91,23 @@ extension Counter {
         public var description: String {
             let limit = max.map { "above the maximum of \($0)" } ?? "below the minimum of \(min ?? .min)"
             return "\(balance) \(by < 0 ? "-" : "+") \(by.magnitude) is \(limit); the balance stays \(balance)"
+        }
+
+        public static func == (left: OutOfRange, right: OutOfRange) -> Bool {
+            left.balance == right.balance && left.by == right.by && left.min == right.min && left.max == right.max
+        }
+
+        public func hash(into hasher: inout Hasher) {
+            hasher.combine(balance)
+            hasher.combine(by)
+        }
+
+        /// A counter's refusal with another `expiresAt`, which only the shard knows. Other refusals stay as they are.
+        package static func json(_ json: [UInt8], expiringAt moment: Moment?) -> [UInt8] {
+            guard var refusal = try? JSON.decode(OutOfRange.self, from: json), refusal.min != nil || refusal.max != nil
+            else { return json }
+            refusal.expiresAt = moment
+            return (try? JSON.encode(refusal)) ?? json
         }
     }
 

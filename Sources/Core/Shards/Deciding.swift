@@ -133,7 +133,8 @@ extension ShardMachine {
             guard let outcome = refusal(on: command, failure) else { throw failure }
             record.reply = try RecordedOutcome.encoded(outcome)
             proposal.outcome = outcome
-        case .unchanged(let outcome, let actions):
+        case .unchanged(var outcome, let actions):
+            if outcome.isRefusal { addExpiry(of: command.entity, to: &outcome) }
             guard isRecordedWithoutEvents(command) || !actions.isEmpty || (trial == .fatal && command.request != nil)
             else {
                 return .answer(Answer(outcome: outcome, revision: revision), after: commitBarrier(position))

@@ -25,7 +25,8 @@ def _wrong_decision(command: Command) -> str | None:
     if command.outcome is Outcome.REFUSED:
         balance = command.reply["balance"]
         limit = _crossed(balance, command.body)
-        if not limit or command.reply != {"balance": balance, "by": command.body["by"], **limit}:
+        decided = {name: value for name, value in command.reply.items() if name != "expiresAt"}
+        if not limit or decided != {"balance": balance, "by": command.body["by"], **limit}:
             return f"{command} has {command.body}, and the refusal is {command.reply}"
     if command.outcome is Outcome.DONE and command.name == "add" and _crossed(command.balances[0], command.body):
         return f"{command} has {command.body}, and the reply is {command.reply}"

@@ -23,6 +23,11 @@ struct HistoryCheck<E: Entity>: Sendable {
 
     private func isEarlier(_ version: UInt32) -> Bool { hasEarlierCode && version < E.version }
 
+    /// Without what the shard adds from its timers.
+    private func asDecided(refusal: [UInt8]) -> [UInt8] {
+        E.self == Counter.self ? Counter.OutOfRange.json(refusal, expiringAt: nil) : refusal
+    }
+
     /// The first few problems of each entity. Records are in the order of their logs.
     func findings(_ records: [EntryRecord], _ seen: [Observation]) -> [String] {
         var byEntity: [[UInt8]: ObservedEntity] = [:]
@@ -80,7 +85,9 @@ struct HistoryCheck<E: Entity>: Sendable {
                 entity: record.entity, revision: record.firstRevision - 1, now: Moment(record.recordedAt),
                 caller: record.caller, request: record.request, salt: record.details?.salt ?? .zero)
             let decided = try coding.decide(encoded: seen.message, on: state, in: context)
-            if decided != decision {
+            var recorded = decision
+            if recorded.isRefusal { recorded.answer = asDecided(refusal: recorded.answer) }
+            if decided != recorded {
                 history.findings.append(
                     "\(seen.summary) is recorded as \(decision); on \(text(try coding.encode(state))) it decides \(decided)"
                 )
@@ -162,7 +169,7 @@ struct HistoryCheck<E: Entity>: Sendable {
                 continue
             }
             let decision = try coding.decide(encoded: seen.message, on: state, in: context)
-            if decision.isRefusal, decision.answer == json {
+            if decision.isRefusal, decision.answer == asDecided(refusal: json) {
                 history.explain(position)
                 continue
             }

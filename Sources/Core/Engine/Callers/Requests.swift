@@ -87,9 +87,14 @@ extension Engine {
         }
     }
 
-    private func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
+    func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
+        if pending.work == nil, replica.shard!.hasOverdueExpiry(command.entity, wall: time, at: now),
+            !expire(command.entity, in: replica)
+        {
+            return reject(pending, disk.isImpaired ? disk.failure : .overloaded)
+        }
         let request = screen(command, pending, replica)
         let span = command.traceparent.flatMap { spans?.start("decide", $0) }
         crashGuard.willRun(command)

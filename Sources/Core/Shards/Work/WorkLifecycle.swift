@@ -226,19 +226,20 @@ extension ShardMachine {
                 isSet[key] = false
                 return action
             }
-            let wasSet = isSet.updateValue(true, forKey: key) ?? isPending(key, after: command)
+            let wasSet = isSet.updateValue(true, forKey: key) ?? isPending(key, firing: command.work)
             if order.unlessPending, wasSet { return nil }
             order.unlessPending = false
             return .timer(order)
         }
     }
 
-    /// Whether a timer will still fire by itself once all proposals and this command are committed.
-    private func isPending(_ key: TimerKey, after command: CommandRequest) -> Bool {
+    /// Whether a timer will still fire by itself once all proposals are committed.
+    /// - Parameter firing: the item that the command under way completes.
+    func isPending(_ key: TimerKey, firing: UInt64?) -> Bool {
         guard !isChanging(key) else { return newestTimer(key) != nil }
         guard let item = work.timer(key), case .timer(let order) = item.order else { return false }
         if let settlement = settling[item.id] { return settlement == .retry }
-        let isFiring = completing.contains(item.id) || command.work == item.id
+        let isFiring = completing.contains(item.id) || firing == item.id
         return item.parked == nil && (!isFiring || order.every != nil || order.schedule != nil)
     }
 

@@ -1,3 +1,4 @@
+internal import Foundation
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
@@ -51,7 +52,7 @@ private let commandResponses = Responses.common.errors(413, 415)
     )
     .adding(409, "The key was used for another command")
     .adding(412, "The entity's revision does not fit If-Match or If-None-Match")
-    .adding(422, "The entity refused", .error(["refusal": "{refusal}"]))
+    .adding(422, "The entity refused; a counter with an expiry sends Retry-After", .error(["refusal": "{refusal}"]))
     .adding(500, "The entity's code made something that cannot be stored")
     .adding(504, "It may have happened: retry under the same key to find out")
 
@@ -133,7 +134,12 @@ extension Answer {
                     contentsOf: #","unfinished":"#.utf8 + JSONValue.string(unfinished).serialized(), at: body.count - 1)
             }
             self = Answer(unfinished == nil ? .ok : .accepted, encoded: body)
-        case .refused(let json, let message): self = GatewayError.refused(message, json: json).answer(requestID: id)
+        case .refused(let json, let message):
+            var error = GatewayError.refused(message, json: json)
+            if kind == Counter.kind {
+                error.fields[.retryAfter] = secondsUntilExpiry(in: json, isReplayed: response.isReplayed)?.description
+            }
+            self = error.answer(requestID: id)
         case .notCommitted(let failure): self = GatewayError(failure).answer(requestID: id)
         case .outcomeUnknown(let failure):
             let advice =
@@ -145,10 +151,20 @@ extension Answer {
     }
 }
 
+/// How long a refused caller must wait for the end of the counter's window; nil if it has none.
+private func secondsUntilExpiry(in refusal: [UInt8]?, isReplayed: Bool) -> Int64? {
+    guard let refusal, let end = (try? JSON.decode(Counter.OutOfRange.self, from: refusal))?.expiresAt else {
+        return nil
+    }
+    let seconds = ((end - Moment(Date())) + .milliseconds(999)).components.seconds
+    // The window of a remembered refusal may be long over. That of a new one is not, whatever this node's clock says.
+    return isReplayed && seconds < 1 ? nil : max(1, seconds)
+}
+
 func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
     guard let text = fields[.idempotencyKey] else { return nil }
     guard text.isVisibleASCII else {
-        throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters")
+        throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters, and no spaces")
     }
     return try RequestID(key: text)
 }

@@ -40,6 +40,10 @@ extension HTTPOperation {
             body: .required(.record(["kind": .name, "id": .entityID], optional: ["cancel": .nullable(.text)])),
             handler: timers),
         HTTPOperation(
+            .get, "/v1/timers/{kind}/{id}", id: "{kind}-timers", "List an entity's timers, such as a counter's expiry",
+            role: .read, scope: .entities, label: "timers", responses: .read(.record(["timers": .objects])),
+            handler: listTimers),
+        HTTPOperation(
             .post, "/v1/timers/release", id: "releaseTimers", "Resume the timers that a restore suspended",
             role: .operate
         ) { Answer(json: ["released": try await $0.releaseTimers()]) },
@@ -138,4 +142,10 @@ private func timers(_ request: APIRequest) async throws -> Answer {
     }
     let body = try await request.body(as: Body.self)
     return Answer(json: ["timers": try await request.timers(of: body.id, kind: body.kind, cancelling: body.cancel)])
+}
+
+private func listTimers(_ request: APIRequest) async throws -> Answer {
+    try EntityID.validate(request.target.id)
+    let id = String(decoding: request.target.id, as: UTF8.self)
+    return Answer(json: ["timers": try await request.timers(of: id, kind: request.target.kind, cancelling: nil)])
 }
