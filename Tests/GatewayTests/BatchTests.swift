@@ -86,7 +86,13 @@ import Testing
                 item("a", increment + "," + balance),
                 item("a", balance + #","key":"k""#), item("a", increment + #","key":"a b""#),
                 item("a", increment + #","if_revision":1"#),
-                item("a", increment + #","ifRevision":-1"#),
+                item("a", increment + #","ifRevision":-1"#), item(#"cake \ud83c"#, increment),
+                item(#"]}\"\\"#, increment + #","key":"k","key":"l""#),
+                item("a", #""command":"increment","payload":{"by":NaN}"#),
+                item(
+                    "a",
+                    #""query":"balance","payload":"# + String(repeating: "[", count: 999)
+                        + String(repeating: "]", count: 999)),
             ]
             let others = [
                 item("a", balance, kind: "cart"), item("a", balance, kind: "holdfast-consumer"),
@@ -116,7 +122,9 @@ import Testing
             #expect(long.status == 413 && long.message.contains("1048576"), "\(long)")
             let keyed = try await post([item("a", increment)], ["Idempotency-Key: k"], at: address)
             #expect(keyed.status == 400 && keyed.message.contains("“key”"), "\(keyed)")
-            for body in ["[]", "{}", #"{"requests":[],"atomic":true}"#] {
+            for body in [
+                "[]", "{}", #"{"requests":[],"atomic":true}"#, #"{"requests":[{} {}]}"#, #"{"requests":[{"a]}"#,
+            ] {
                 #expect(try await HTTPAnswer.to("POST", "/v1/batch", body: body, at: address).status == 400)
             }
         }

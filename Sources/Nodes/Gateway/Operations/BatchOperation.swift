@@ -94,15 +94,17 @@ struct Batch {
         }
     }
 
-    static func split(_ body: [UInt8]) throws(GatewayError) -> [JSONText] {
-        var (texts, count) = ([JSONText](), 0)
+    /// The requests' texts, which need not be valid JSON.
+    static func split(_ body: [UInt8]) throws(GatewayError) -> [[UInt8]] {
+        var outline = Outline(body)
+        var texts: [[UInt8]] = []
+        var count = 0
         do throws(JSONError) {
-            try JSON.read(body, isWhole: true) { json in
-                let requests = try json.member("requests")
-                try requests.forEachElement { request in
+            try JSON.read(outline.bytes, isWhole: true) { json in
+                try json.member("requests").forEachElement { request in
                     count += 1
-                    let text = request.text()
-                    if count <= requestsMax { texts.append(text) }
+                    let text = request.text().bytes
+                    if count <= requestsMax { texts.append(outline.original(of: text)) }
                 }
             }
         } catch {
@@ -241,6 +243,54 @@ struct Batch {
     }
 }
 
+/// A batch's body with the inside of each request blanked, so that a flaw in there concerns only that request.
+private struct Outline {
+    /// As long as the body, so that errors name the right byte.
+    private(set) var bytes: [UInt8]
+    private let body: [UInt8]
+    /// Of the objects and arrays among the requests, in their order.
+    private var ranges: ArraySlice<Range<Int>> = []
+
+    /// Within the body's object and its array.
+    private static let depthOfRequests = 2
+
+    init(_ body: [UInt8]) {
+        self.body = body
+        bytes = body
+        var depth = 0
+        var start = 0
+        var isInText = false
+        var isEscaped = false
+        for (position, byte) in body.enumerated() {
+            let character = Unicode.Scalar(byte)
+            if isInText {
+                isInText = isEscaped || character != "\""
+                isEscaped = !isEscaped && character == "\\"
+            } else if character == "\"" {
+                isInText = true
+            } else if character == "{" || character == "[" {
+                if depth == Self.depthOfRequests { start = position }
+                depth += 1
+            } else if character == "}" || character == "]" {
+                depth -= 1
+                if depth == Self.depthOfRequests { blank(start..<position + 1) }
+            }
+        }
+    }
+
+    private mutating func blank(_ range: Range<Int>) {
+        for position in range.dropFirst().dropLast() { bytes[position] = UInt8(ascii: " ") }
+        if ranges.count < Batch.requestsMax { ranges.append(range) }
+    }
+
+    /// Call it for each request in turn.
+    mutating func original(of text: [UInt8]) -> [UInt8] {
+        let isBlanked = text.first == UInt8(ascii: "{") || text.first == UInt8(ascii: "[")
+        guard isBlanked, let range = ranges.popFirst() else { return text }
+        return Array(body[range])
+    }
+}
+
 /// A command or query, as a batch lists it.
 struct BatchItem {
     struct Subject: Hashable {
@@ -256,8 +306,8 @@ struct BatchItem {
     var revision: UInt64?
 
     /// Refuses unknown members: a misspelt key or revision must not be ignored.
-    init(_ text: JSONText) throws(GatewayError) {
-        do throws(JSONError) { self = try JSON.read(text.bytes, isWhole: true, BatchItem.init(json:)) } catch {
+    init(_ text: [UInt8]) throws(GatewayError) {
+        do throws(JSONError) { self = try JSON.read(text, isWhole: true, BatchItem.init(json:)) } catch {
             throw .malformed("the request cannot be read: \(error)")
         }
     }
@@ -278,8 +328,9 @@ struct BatchItem {
         }
         if let key, !key.isVisibleASCII || !Limits.requestKeyBytes.contains(key.utf8.count) {
             throw JSONError(
-                .invalidValue, "must be 1 to \(Limits.requestKeyBytes.upperBound) visible ASCII characters", path: "key"
-            )
+                .invalidValue,
+                "must be 1 to \(Limits.requestKeyBytes.upperBound) visible ASCII characters, without spaces",
+                path: "key")
         }
     }
 }
