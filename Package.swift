@@ -120,8 +120,10 @@ let package = Package(
                 "HoldfastTransport", "HoldfastNode", "HoldfastSchemas", .coreMetrics, .httpTypes, .nioCore, .nioPosix,
                 .logging, .serviceLifecycle, .tracing),
             resources: [.embedInCode("Dashboard/dashboard.html")]),
-        // Operations on journals and backups, for the command line and for Swift.
-        .module("Nodes/Operations", core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses", .logging)),
+        // Operations on journals and backups, and loads of files, for the command line and for Swift.
+        .module(
+            "Nodes/Operations",
+            core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses", "HoldfastSchemas", .logging)),
         // The continuous archive, in any store of objects.
         .module(
             "Nodes/Archive", core("HoldfastJournal", "HoldfastNode", "HoldfastOperations", .logging, .serviceLifecycle)),

@@ -1,6 +1,7 @@
 import Dispatch
 import Foundation
 import HoldfastGateway
+import HoldfastNode
 import HoldfastOperations
 import Synchronization
 import TestSupport

@@ -1,7 +1,7 @@
 import HoldfastEntities
 import HoldfastPrimitives
 
-@testable import HoldfastCLI
+@testable import HoldfastOperations
 
 /// A file's commands must not depend on how a pipe splits its bytes. Otherwise a second load would not recognize the
 /// first, and count its lines again.

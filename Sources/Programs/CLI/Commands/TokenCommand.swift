@@ -3,6 +3,7 @@ import Foundation
 import HoldfastEntities
 import HoldfastGateway
 import HoldfastJSON
+import HoldfastNode
 import HoldfastOperations
 
 struct TokenCommand: ParsableCommand {

@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastJournal
+import HoldfastNode
 import HoldfastProcesses
 
 /// The state of a node's folder, which is not changed.

@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastNode
 import HoldfastProcesses
 import Logging
 import Synchronization

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import HoldfastJSON
+import HoldfastNode
 import HoldfastOperations
 import HoldfastProcesses
 import Synchronization

@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastNode
 import Synchronization
 
 /// Properties of the terminal at standard output.
@@ -30,34 +31,6 @@ enum TextStyle: String {
     case yellow = "33"
 
     func applied(to text: String) -> String { "\u{1B}[\(rawValue)m\(text)\u{1B}[0m" }
-}
-
-/// Escapes text from data that could control the terminal: cursor movements, colours, and changes of direction.
-///
-/// Uses JSON's escapes, so that JSON stays valid.
-enum Printable {
-    /// - Parameter keepsLines: for this program's own text, which may have line breaks and tabs.
-    static func text(_ text: String, keepsLines: Bool = false) -> String {
-        escaping(text, keepsLines: keepsLines) { "\\u" + String(repeating: "0", count: 4 - $0.count) + $0 }
-    }
-
-    /// - Parameter escape: gets a control character's code in hexadecimal.
-    static func escaping(_ text: String, keepsLines: Bool = false, with escape: (String) -> String) -> String {
-        guard text.unicodeScalars.contains(where: { isControl($0, keepsLines) }) else { return text }
-        return text.unicodeScalars.map { isControl($0, keepsLines) ? escape(String($0.value, radix: 16)) : String($0) }
-            .joined()
-    }
-
-    private static func isControl(_ scalar: Unicode.Scalar, _ keepsLines: Bool) -> Bool {
-        switch scalar.value {
-        case 0x09, 0x0A: !keepsLines
-        // Control characters: C0, DEL, C1.
-        case 0..<0x20, 0x7F...0x9F: true
-        // Line and paragraph separators, directions (Unicode Technical Report 36, §3.4), and the byte order mark.
-        case 0x2028, 0x2029, 0x200E, 0x200F, 0x061C, 0x202A...0x202E, 0x2066...0x2069, 0xFEFF: true
-        default: false
-        }
-    }
 }
 
 /// A progress bar on standard error. Silent with `--json`, and if standard error is not a terminal.
@@ -134,14 +107,4 @@ final class ProgressBar: Sendable {
         }
         return line
     }
-}
-
-/// `1,234,567`
-func grouped(_ value: some BinaryInteger) -> String {
-    var text = ""
-    for (position, digit) in String(value.magnitude).reversed().enumerated() {
-        if position > 0, position % 3 == 0 { text.append(",") }
-        text.append(digit)
-    }
-    return (value < 0 ? "-" : "") + String(text.reversed())
 }

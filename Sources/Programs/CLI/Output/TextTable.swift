@@ -1,3 +1,5 @@
+import HoldfastNode
+
 /// A table for a terminal: columns as wide as their widest cell, two blanks between them.
 ///
 /// On a terminal, long text is shortened with `…` to fit; numbers are not. Elsewhere nothing is shortened.

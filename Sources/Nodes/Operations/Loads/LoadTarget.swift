@@ -1,6 +1,6 @@
 import HoldfastEntities
 import HoldfastJSON
-import HoldfastOperations
+import HoldfastPrimitives
 import HoldfastSchemas
 
 /// The command that a file's lines become, and the columns that have its parts.
@@ -29,19 +29,22 @@ struct LoadTarget: Sendable {
         case unused
         /// Added by `RefusedLines`.
         case note
+
+        var isNumber: Bool { self == .member(.integer) || self == .member(.number) }
     }
 
     /// - Parameter titles: the values of `--column`.
-    init(kind: String, command: String, titles: [String], kinds: [any Entity.Type]) throws(CommandFailure) {
+    init(kind: String, command: String, titles: [String], kinds: [any Entity.Type]) throws(OperationFailure) {
         (self.kind, self.command) = (kind, command)
         if let type = kinds.first(where: { $0.kind == kind }) { try learn(type) }
         // A member keeps its name.
-        let taken = Set(columns.map { Self.folded($0.name) })
+        let taken = Set(columns.map { NearestName.folded($0.name) })
         let (id, key) = (taken.contains("id") ? "entity-id" : "id", taken.contains("key") ? "request-id" : "key")
         columns.insert(Column(role: .id, name: id, title: id, isRequired: true), at: 0)
         columns.append(Column(role: .key, name: key, title: key))
-        for title in titles { try rename(title) }
-        let shared = Dictionary(grouping: columns) { Self.folded($0.title) }.values.first { $0.count > 1 }
+        var renamed: Set<String> = []
+        for title in titles { try rename(title, &renamed) }
+        let shared = Dictionary(grouping: columns) { NearestName.folded($0.title) }.values.first { $0.count > 1 }
         if let shared {
             throw .usage(
                 "\(shared[0].name) and \(shared[1].name) would both be read from the column “\(shared[0].title)”; "
@@ -49,10 +52,10 @@ struct LoadTarget: Sendable {
         }
     }
 
-    private mutating func learn<E: Entity>(_: E.Type) throws(CommandFailure) {
+    private mutating func learn<E: Entity>(_: E.Type) throws(OperationFailure) {
         guard let listed = E.commands.offered.first(where: { $0.name == command }) else {
             let names = E.commands.offered.map(\.name).joined(separator: ", ")
-            throw CommandFailure(Failure(.unknownCommand, "\(kind) has no command “\(command)”; it has: \(names)"))
+            throw OperationFailure(Failure(.unknownCommand, "\(kind) has no command “\(command)”; it has: \(names)"))
         }
         learn(listed.type, of: E.self)
     }
@@ -74,12 +77,15 @@ struct LoadTarget: Sendable {
         }
     }
 
-    private mutating func rename(_ option: String) throws(CommandFailure) {
+    private mutating func rename(_ option: String, _ renamed: inout Set<String>) throws(OperationFailure) {
         let parts = option.split(separator: "=", maxSplits: 1).map(String.init)
         guard parts.count == 2 else {
             throw .usage("--column is “\(option)”; write NAME=HEADER, as in --column id=customer")
         }
-        if let position = columns.firstIndex(where: { Self.folded($0.name) == Self.folded(parts[0]) }) {
+        guard renamed.insert(NearestName.folded(parts[0])).inserted else {
+            throw .usage("--column names “\(parts[0])” twice, but it can be read from only one column")
+        }
+        if let position = columns.firstIndex(where: { NearestName.folded($0.name) == NearestName.folded(parts[0]) }) {
             // A typing error in the header must not drop the keys or a limit.
             (columns[position].title, columns[position].isRequired) = (parts[1], true)
         } else if !knowsMembers {
@@ -97,25 +103,23 @@ struct LoadTarget: Sendable {
 
     /// What the file's column with this title is for.
     func column(titled title: String) -> Column {
-        let folded = Self.folded(title)
-        if var column = columns.first(where: { Self.folded($0.title) == folded }) {
+        let folded = NearestName.folded(title)
+        if var column = columns.first(where: { NearestName.folded($0.title) == folded }) {
             column.title = title
             return column
         }
         if [RefusedLines.markTitle, RefusedLines.errorTitle].contains(title) {
             return Column(role: .note, name: title, title: title)
         }
-        let isUnused = knowsMembers || title.isEmpty || columns.contains { Self.folded($0.name) == folded }
+        let isUnused = knowsMembers || title.isEmpty || columns.contains { NearestName.folded($0.name) == folded }
         return Column(role: isUnused ? .unused : .member(.any), name: title, title: title)
     }
 
     /// Why a file must not have this column; nil if it may.
     func objection(to column: Column) -> String? {
-        guard isIncrement, column.role == .unused, ["min", "max", "expiresin"].contains(Self.folded(column.title))
+        guard isIncrement, column.role == .unused,
+            ["min", "max", "expiresin"].contains(NearestName.folded(column.title))
         else { return nil }
         return "increment would ignore it. Use `holdfast entity load counter add FILE`, or rename the column"
     }
-
-    /// `Expires in`, `expires_in` and `expiresIn` are one name.
-    static func folded(_ name: String) -> String { name.lowercased().filter { !" _-".contains($0) } }
 }

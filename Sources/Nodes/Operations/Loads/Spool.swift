@@ -1,5 +1,4 @@
 import Foundation
-import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
 
@@ -12,7 +11,7 @@ final class Spool: Sendable {
 
     private static let blockBytes = 256 << 10
 
-    init() throws(CommandFailure) {
+    init() throws(OperationFailure) {
         var path = Array((folder + "/holdfast-load-XXXXXX").utf8CString)
         file = mkstemp(&path)
         guard file >= 0 else { throw failure() }
@@ -21,11 +20,11 @@ final class Spool: Sendable {
 
     deinit { if file >= 0 { close(file) } }
 
-    private func failure(_ code: Int32 = errno) -> CommandFailure {
-        CommandFailure(
+    private func failure(_ code: Int32 = errno) -> OperationFailure {
+        OperationFailure(
             .journal, DurableFile.name(code),
             "the temporary copy of the lines in \(folder) failed: \(errorText(code)). Set TMPDIR to a folder with "
-                + "room for about twice the file.")
+                + "room for twice the file and 60 bytes a line.")
     }
 
     struct Writer {
@@ -34,9 +33,12 @@ final class Spool: Sendable {
 
         init(_ spool: Spool) { self.spool = spool }
 
-        /// - Parameter order: the hash of the lines up to this one.
-        mutating func add(_ line: LoadLine, order: UInt64) throws(CommandFailure) {
-            block.write(order)
+        /// - Parameter hashes: of the lines up to this one.
+        mutating func add(_ line: LoadLine, _ hashes: LineHashes) throws(OperationFailure) {
+            block.write(hashes.sum.0)
+            block.write(hashes.sum.1)
+            block.write(hashes.order)
+            block.write(hashes.unused)
             block.write(Int64(line.number))
             block.writeShort(line.id)
             block.writeShort(line.key)
@@ -45,7 +47,7 @@ final class Spool: Sendable {
             if block.count >= Spool.blockBytes { try flush() }
         }
 
-        mutating func flush() throws(CommandFailure) {
+        mutating func flush() throws(OperationFailure) {
             var framed = ByteWriter()
             framed.write(Int64(block.count))
             guard writeAll(framed.bytes + block.bytes, to: spool.file) else { throw spool.failure() }
@@ -61,24 +63,25 @@ final class Spool: Sendable {
 
         init(_ spool: Spool) { self.spool = spool }
 
-        /// The line at `index`, from 0, and the hash of the lines up to it. Fast for ascending indexes.
-        mutating func line(at index: Int) throws -> (line: LoadLine, order: UInt64) {
+        /// The line at `index`, from 0, and the hashes of the lines up to it. Fast for ascending indexes.
+        mutating func line(at index: Int) throws -> (line: LoadLine, hashes: LineHashes) {
             if index < position { self = Reader(spool) }
             while true {
                 if block.isAtEnd {
                     var length = ByteReader(try bytes(8))
                     block = ByteReader(try bytes(Int(try length.read(Int64.self))))
                 }
-                let order: UInt64 = try block.read()
+                let hashes = LineHashes(
+                    sum: (try block.read(), try block.read()), order: try block.read(), unused: try block.read())
                 let line = LoadLine(
                     number: Int(try block.read(Int64.self)), id: try block.readShort(), key: try block.readShort(),
                     payload: try block.readLong(limit: .max), source: try block.readLong(limit: .max))
                 position += 1
-                if position > index { return (line, order) }
+                if position > index { return (line, hashes) }
             }
         }
 
-        private mutating func bytes(_ count: Int) throws(CommandFailure) -> [UInt8] {
+        private mutating func bytes(_ count: Int) throws(OperationFailure) -> [UInt8] {
             var bytes = [UInt8](repeating: 0, count: count)
             let found = pread(spool.file, &bytes, count, offset)
             guard found == count else { throw spool.failure(found < 0 ? errno : EIO) }

@@ -24,6 +24,10 @@ struct LoadReader {
     private(set) var header: [LoadTarget.Column] = []
     /// The titles of columns that no command uses.
     private(set) var unused: [String] = []
+    /// How many lines above the header were skipped, without blank ones.
+    private(set) var titleCount = 0
+    /// The first lines that are read as one row, though they may be several.
+    private(set) var doubtfulRow: ClosedRange<Int>?
 
     private let target: LoadTarget
     private let keepsSource: Bool
@@ -37,6 +41,8 @@ struct LoadReader {
         var meaning: [UInt8]
         /// A hash of the unused values.
         var unused: UInt64
+        /// The members by name, as JSON.
+        var members: [(name: String, json: [UInt8])] = []
     }
 
     private struct Cell {
@@ -66,6 +72,7 @@ struct LoadReader {
             }
             if try takeHeader(line) {
                 try refuseCommands(among: titles)
+                titleCount = titles.count
                 return
             }
             titles.append((self.lines.number, line))
@@ -79,9 +86,17 @@ struct LoadReader {
         while let line = try waiting.take() ?? lines.next() {
             let number = lines.number
             if let csv {
-                let cells = try csv.cells(of: line, number: number) { try lines.next() }
+                var further: [[UInt8]] = []
+                let cells = try csv.cells(of: line, number: number) {
+                    guard let next = try lines.next() else { return nil }
+                    further.append(next)
+                    return next
+                }
                 if cells.allSatisfy(\.isEmpty) || isHeader(cells) { continue }
-                return try parse(row: cells, of: csv, number: number)
+                let parsed = try parse(row: cells, of: csv, number: number)
+                if !further.isEmpty { try checkQuotes(around: [line] + further, of: csv, number: number) }
+                try requireWhole(cells, number: number)
+                return parsed
             }
             if !line.trimmed.isEmpty { return try parse(object: line, number: number) }
         }
@@ -172,6 +187,32 @@ struct LoadReader {
 
     // MARK: Lines
 
+    /// Logs are seldom quoted. Two unrelated quotes in them would turn the rows between into one cell.
+    private mutating func checkQuotes(around texts: [[UInt8]], of csv: CSV, number: Int) throws(FileFlaw) {
+        let rows = texts.lazy.map(csv.plainCells).filter { [self] cells in
+            cells.count > 1 && (try? parse(row: cells, of: csv, number: number)) != nil
+        }
+        guard rows.dropFirst().contains(where: { _ in true }) else { return }
+        // Without a number to read, any text with delimiters passes as a row.
+        guard header.contains(where: { $0.role.isNumber && $0.isRequired }) else {
+            if doubtfulRow == nil { doubtfulRow = number...lines.number }
+            return
+        }
+        throw FileFlaw(
+            line: number,
+            reason: "a quote opens here and closes in line \(lines.number), but these lines look like rows of their "
+                + #"own. Write a cell that begins with a quote as """text", or load the file as JSON lines"#)
+    }
+
+    /// Some programs omit empty cells at the end of a row, but then they end its line.
+    private func requireWhole(_ row: [[UInt8]], number: Int) throws(FileFlaw) {
+        guard row.count < header.count, !lines.hasLineEnd else { return }
+        throw FileFlaw(
+            line: number,
+            reason: "the file ends after \(row.count) of the header's \(counted(header.count, "column")), so it may be "
+                + "cut off. Load it when it is complete, or end the line")
+    }
+
     private func parse(row: [[UInt8]], of csv: CSV, number: Int) throws(FileFlaw) -> Parsed {
         if let extra = row.indices.first(where: { $0 >= header.count && !row[$0].isEmpty }) {
             throw FileFlaw(
@@ -242,6 +283,7 @@ struct LoadReader {
         parsed.line.payload = Self.object(members)
         try check(parsed.line, cells)
         parsed.meaning = Self.meaning(of: parsed.line, members)
+        parsed.members = members
         return parsed
     }
 
@@ -291,7 +333,33 @@ struct LoadReader {
         guard cell.isJSON || cell.bytes.allSatisfy({ $0 >= 0x20 }) else {
             throw .init(reason: "\(cell.bytes.shown) has a line break or control character; is a quote missing?")
         }
-        return text(in: cell)
+        let name = text(in: cell)
+        guard !isRounded(name) else {
+            throw .init(
+                reason: "\(name.shown) looks like a long number that a spreadsheet has rounded, so different ones may "
+                    + "have become equal; export the column as text")
+        }
+        return name
+    }
+
+    /// `1.23457E+17`
+    private static func isRounded(_ name: [UInt8]) -> Bool {
+        guard let plus = name.lastIndex(of: UInt8(ascii: "+")), plus >= 2, name[plus - 1] | 0x20 == UInt8(ascii: "e")
+        else { return false }
+        let (fraction, exponent) = (name[1..<plus - 1], name[(plus + 1)...])
+        let hasPoint = fraction.first == UInt8(ascii: ".") || fraction.first == UInt8(ascii: ",")
+        return name[0].isDigit && (fraction.isEmpty || hasPoint) && fraction.dropFirst().allSatisfy(\.isDigit)
+            && exponent.count >= 2 && exponent.allSatisfy(\.isDigit)
+    }
+
+    /// What databases, spreadsheets and scripts write for a missing value, in small letters.
+    private static let placeholders = [
+        "null", "(null)", "<null>", #"\n"#, "na", "<na>", "n/a", "#n/a", "nan", "none", "nil", "undefined", "-",
+        "#ref!", "#value!", "#name?",
+    ].map { Array($0.utf8) }
+
+    static func isPlaceholder(_ name: [UInt8]) -> Bool {
+        placeholders.contains { $0.count == name.count && $0.elementsEqual(name) { $0 == $1.lowercased } }
     }
 
     private static func id(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
@@ -303,6 +371,11 @@ struct LoadReader {
     private static func key(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
         let key = try name(in: cell)
         guard !key.isEmpty else { return key }
+        guard !isPlaceholder(key) else {
+            throw .init(
+                reason: "\(key.shown) stands for a missing value, and lines with the same key count once; give the "
+                    + "line a key of its own, or leave the cell empty")
+        }
         do throws(Failure) { _ = try RequestID(key: String(decoding: key, as: UTF8.self)) } catch {
             throw .init(reason: error.message)
         }

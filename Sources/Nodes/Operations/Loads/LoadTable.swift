@@ -1,11 +1,12 @@
 import HoldfastDirectory
 import HoldfastNode
-import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 
 /// The cluster's records of loads into one kind.
 struct LoadTable: Sendable {
+    typealias Load = (id: String, record: LoadRecord)
+
     private let cluster: Cluster
     private let records: EntityCollection<LoadRecord>
     private let shards: KindQuestions
@@ -30,9 +31,32 @@ struct LoadTable: Sendable {
     func record(_ id: String) async throws -> LoadRecord { try await records[id].state().state }
 
     /// The loads whose first line has this hash.
-    func loads(beginningWith head: String) async throws -> [(id: String, record: LoadRecord)] {
-        var found: [(String, LoadRecord)] = []
-        for try await item in records.all(where: "state->>'$.plan.content.head' = '\(head)'") {
+    func loads(beginningWith head: String) async throws -> [Load] {
+        try await loads(where: "state->>'$.plan.content.head' = '\(head)'")
+    }
+
+    /// The loads of any kind with a number of lines in this range.
+    func loads(ofLines lines: Range<Int>) async throws -> [Load] {
+        try await loads(where: "state->>'$.plan.content.lines' BETWEEN \(lines.lowerBound) AND \(lines.upperBound - 1)")
+    }
+
+    /// How many lines this load has refused, together with the shorter ones that it continues.
+    func refusals(through id: String) async throws -> Int {
+        let last = try await record(id)
+        guard let plan = last.plan, plan.previous != nil else { return last.refused }
+        var records = Dictionary(try await loads(beginningWith: plan.content.head)) { first, _ in first }
+        var count = last.refused
+        var previous = plan.previous
+        while let record = previous.flatMap({ records.removeValue(forKey: $0) }) {
+            count += record.refused
+            previous = record.plan?.previous
+        }
+        return count
+    }
+
+    private func loads(where condition: String) async throws -> [Load] {
+        var found: [Load] = []
+        for try await item in records.all(where: condition) {
             if let record = item.state { found.append((item.id, record)) }
         }
         return found

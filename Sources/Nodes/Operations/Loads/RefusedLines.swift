@@ -1,7 +1,6 @@
 import Foundation
 import HoldfastJSON
 import HoldfastNode
-import HoldfastOperations
 import HoldfastProcesses
 
 /// The file of `--refused`: the lines in the format of their source, each after a mark and the reason.
@@ -14,6 +13,8 @@ final class RefusedLines {
     let path: String
     /// The lines in the file.
     private(set) var count = 0
+    /// Whether the file had other lines, which are gone.
+    private(set) var hasReplaced = false
 
     private let file: Int32
     private let csv: CSV?
@@ -21,7 +22,7 @@ final class RefusedLines {
     private let markPrefix: String
     private var size: off_t = 0
 
-    /// Opens the file and keeps what an earlier run of this load wrote about its first `done` lines.
+    /// Opens the file and keeps what earlier runs wrote about the source's first `done` lines, also while it was shorter.
     init(path: String, of source: CheckedFile, keeping done: Int) throws {
         (self.path, csv, markPrefix) = (path, source.table?.csv, source.content.head + "-")
         file = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o666)
@@ -31,18 +32,21 @@ final class RefusedLines {
         }
         if isRegular {
             guard flock(file, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
-                throw CommandFailure(.unavailable, "in-use", "another load writes to \(path); name another file.")
+                throw OperationFailure(.unavailable, "in-use", "another load writes to \(path); name another file.")
             }
             if done > 0 { try findEarlierLines(after: header ?? [], through: done) }
+            hasReplaced = size == 0 && lseek(file, 0, SEEK_END) > (header?.count ?? 0) + TextLines.byteOrderMark.count
             guard ftruncate(file, size) == 0 else { throw failure() }
         }
-        if size == 0, let header { try write(header) }
+        guard size == 0, let header else { return }
+        // Without it, a spreadsheet reads UTF-8 as another encoding.
+        try write(source.table?.hasByteOrderMark == true ? TextLines.byteOrderMark + header : header)
     }
 
     deinit { if file >= 0 { close(file) } }
 
     /// Durable on return.
-    func append(_ lines: [(index: Int, line: LoadLine, reason: String)]) throws(CommandFailure) {
+    func append(_ lines: [(index: Int, line: LoadLine, reason: String)]) throws(OperationFailure) {
         guard !lines.isEmpty else { return }
         var bytes: [UInt8] = []
         for (index, line, reason) in lines {
@@ -66,8 +70,11 @@ final class RefusedLines {
 
     private func findEarlierLines(after header: [UInt8], through done: Int) throws {
         let start = Array(((csv == nil ? #"{"\#(Self.markTitle)":""# : "") + markPrefix).utf8)
-        var found = [UInt8](repeating: 0, count: header.count + start.count)
-        guard pread(file, &found, found.count, 0) == found.count, found == header + start else { return }
+        let marked = TextLines.byteOrderMark + header + start
+        var found = [UInt8](repeating: 0, count: marked.count)
+        guard pread(file, &found, found.count, 0) > 0, found == marked || found.starts(with: header + start) else {
+            return
+        }
         var lines = TextLines(file: file, name: path)
         while let line = try lines.next() {
             // A last line without its end was being written at a crash.
@@ -81,7 +88,7 @@ final class RefusedLines {
         }
     }
 
-    private func write(_ bytes: [UInt8]) throws(CommandFailure) {
+    private func write(_ bytes: [UInt8]) throws(OperationFailure) {
         guard writeAll(bytes, to: file), !isRegular || fsync(file) == 0 else {
             let failure = failure()
             _ = ftruncate(file, size)
@@ -90,7 +97,7 @@ final class RefusedLines {
         size += off_t(bytes.count)
     }
 
-    private func failure(_ code: Int32 = errno) -> CommandFailure {
-        CommandFailure(.journal, DurableFile.name(code), "\(path) cannot be written: \(errorText(code)).")
+    private func failure(_ code: Int32 = errno) -> OperationFailure {
+        OperationFailure(.journal, DurableFile.name(code), "\(path) cannot be written: \(errorText(code)).")
     }
 }

@@ -70,8 +70,12 @@ enum MemberType: Hashable, Sendable {
 
     /// Reads `1e+05` and `1.500e3`. Not `1.2E+11`, which is how a spreadsheet saves a number that it has rounded.
     private static func scientific(_ cell: [UInt8]) throws(Unreadable) -> [UInt8] {
-        let text = String(decoding: cell, as: UTF8.self)
-        guard let value = WholeNumber.parse(text, as: Int64.self) else {
+        let unsigned = withoutSign(cell)
+        let json = cell.first == UInt8(ascii: "+") ? Array(unsigned) : cell
+        // JSON would allow white space around the number.
+        guard unsigned.first?.isDigit == true, unsigned.last?.isDigit == true,
+            let value = try? JSON.decode(Int64.self, from: json)
+        else {
             throw Unreadable(reason: "\(cell.shown) is not a whole number in plain digits, such as 1500 or -3")
         }
         let written = cell.prefix { $0 | 0x20 != UInt8(ascii: "e") }

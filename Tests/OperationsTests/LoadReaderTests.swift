@@ -1,12 +1,11 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
-import HoldfastOperations
 import HoldfastPrimitives
 import TestSupport
 import Testing
 
-@testable import HoldfastCLI
+@testable import HoldfastOperations
 
 /// An entity whose commands have members of many types, and whose state shows their order.
 struct Notebook: Entity {
@@ -45,7 +44,7 @@ extension CheckedFile {
     init(
         bytes: [UInt8], _ command: String = "counter increment", columns: [String] = [], label: String = "",
         piece: Int = 1 << 16, kinds: [any Entity.Type] = [Counter.self, Notebook.self],
-        keep: (LoadLine, UInt64) throws -> Void = { _, _ in }
+        keep: (LoadLine, LineHashes) throws -> Void = { _, _ in }
     ) throws {
         var rest = bytes[...]
         let lines = TextLines {
@@ -125,10 +124,51 @@ extension CheckedFile {
         (#"{"by":1}"#, "no member “id”"), (#"{"id":"a","by":1},"#, "line 1, column 18"),
         (#"[{"id":"a","by":1}]"#, "one JSON array"), ("PK\u{3}\u{4}", "save it as CSV"),
         ("id,by\n" + String(repeating: "a,x\n", count: 12), "and 2 more"),
+        (
+            "id\tby\tsearch\na\t1\t\"cheap\na\t10\thotels\na\t100\t27\"\n",
+            "line 2: a quote opens here and closes in line 4"
+        ),
+        ("search,id,by\n\"cheap,a,1\n27\",a,10\n", "line 2: a quote opens here and closes in line 3"),
+        ("id,by,key\na,1,NULL\n", "column 3 (key): “NULL” stands for a missing value"),
+        ("id,by,key\na,1,\\N\n", "missing value"), (#"{"id":"a","by":1,"key":"undefined"}"#, "missing value"),
+        ("id,by,key\na,1,1.23457E+17\n", "a spreadsheet has rounded"), ("id;by\n1,2E+11;1\n", "column 1 (id)"),
+        ("id,by,key\na,100,k1\na,123", "line 3: the file ends after 2 of the header's 3 columns"),
+        ("id,by\na,1\nb,2\ntotal,3\n", "spreadsheet's total"), ("id,by\na,1\nb,2\nTotal:,3\n", "spreadsheet's total"),
+        ("id,by\na,1\nb,2\nAll,3\n", "spreadsheet's total"),
     ])
     func `ambiguous input is refused, and its position is named`(text: String, expected: String) {
         let found = message { try read(text) }
         #expect(found.contains(expected) && found.contains("nothing was sent"), "\(found)")
+    }
+
+    @Test(arguments: [
+        ("", "no lines to load"), ("May\nid,by\na,1\n", "Skipped 1 line above"), ("id,by,day\na,1,x\n", "columns: day"),
+        ("id,by,key\na,1,k\na,12\n", "1 line has no key, first line 3"), ("id,by\nNULL,1\n", "taken as an id"),
+        ("id,by\na,12", "Line 2 has no line end"),
+    ])
+    func `what is skipped or assumed is noted`(text: String, expected: String) throws {
+        let notes = try CheckedFile(bytes: Array(text.utf8)).notes
+        #expect(notes.count == 1 && notes[0].contains(expected), "\(notes)")
+    }
+
+    @Test func `what only resembles a mistake is read`() throws {
+        let text = "note,id,by,key\n\"two\nlines, too\",NA,1,1e5\n,C++,2,e+10\n,all,4,nullable\n"
+        #expect(try read(text) == [#"NA 1e5 {"by":1}"#, #"C++ e+10 {"by":2}"#, #"all nullable {"by":4}"#])
+        let texts = try CheckedFile(bytes: Array("id,text\na,\"x\nb,y\"\n".utf8), "notebook write")
+        #expect(texts.content.lines == 1 && texts.notes[0].contains("Lines 2 to 3 are read as one row"))
+    }
+
+    @Test(arguments: CSV.dialects.map(\.delimiter))
+    func `a written row has no formula, and reads as the same cells`(delimiter: UInt8) throws {
+        let csv = CSV(delimiter: delimiter)
+        let cases = [
+            ("=1+1", "\"\t=1+1\""), ("@x", "\"\t@x\""), ("-2+3", "\"\t-2+3\""), ("+49", "\"\t+49\""),
+            ("x;=5+5", "\"x;=5+5\""), ("007", "\"\t007\""), ("123456789012", "\"\t123456789012\""), ("-5", "-5"),
+            ("0.5", "0.5"), ("a", "a"),
+        ]
+        for (cell, written) in cases { #expect(csv.row([Array(cell.utf8)]) == Array(written.utf8)) }
+        let cells = cases.map { Array($0.0.utf8) }
+        #expect(try csv.cells(of: csv.row(cells), number: 1) { nil } == cells)
     }
 
     @Test func `text that is not UTF-8 is refused only in columns that are used`() throws {
@@ -158,6 +198,8 @@ extension CheckedFile {
         #expect(try read("id,customer,units,request\n1,a,2,k", columns: columns) == [#"a k {"by":2}"#])
         #expect(message { try read("customer,units\na,2", columns: columns) }.contains("no column “request”"))
         #expect(message { try read("", columns: ["bye=x"]) }.contains("only has: id, by, key"))
+        #expect(message { try read("", columns: ["id=a", "ID=b"]) }.contains("twice"))
+        #expect(message { try read(#"{"id":"a","by":1,"k":"1"}"#, columns: ["key=c"]) }.contains("has “c”"))
         #expect(message { try read("", columns: ["by=id"]) }.contains("would both be read"))
         #expect(message { try read("", "counter inc") }.contains("it has: increment"))
     }

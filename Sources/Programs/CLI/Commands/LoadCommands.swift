@@ -2,7 +2,6 @@ import ArgumentParser
 import Foundation
 import HoldfastNode
 import HoldfastOperations
-import HoldfastProcesses
 import Synchronization
 
 struct EntityLoad: AsyncParsableCommand {
@@ -61,7 +60,7 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Option(
         help: ArgumentHelp(
             "Tells this load from others with the same lines, which then count again: a date, say.", valueName: "text"))
-    var label = ""
+    var label: String?
 
     @Flag(help: "The file was loaded when it was shorter: send only its new lines.")
     var grown = false
@@ -75,28 +74,29 @@ struct LoadOptions: ParsableArguments, Sendable {
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
-    func validate() throws {
-        guard !skipDoubtful || refused != nil else {
-            throw ValidationError("--skip-doubtful needs --refused FILE, which then lists the skipped lines.")
-        }
-    }
-
     func load(kind: String, command: String) async throws {
-        let target = try LoadTarget(kind: kind, command: command, titles: columns, kinds: Program.current.kinds)
+        var options = FileLoad.Options()
+        options.columns = columns
+        options.label = label ?? ""
+        options.hasGrown = grown
+        options.refusedPath = refused
+        options.skipsDoubtful = skipDoubtful
+        options.timeout = cluster.longLimit
+        let kinds = Program.current.kinds
         guard !dryRun else {
-            let file = try check(target) { _, _ in }
-            let lines = file.content.lines
-            return output.show(
-                Loader.Report(load: file.id, lines: lines),
-                text: "\(grouped(lines)) \(lines == 1 ? "line" : "lines") checked, nothing sent")
+            let report = try checking {
+                try FileLoad.check(
+                    path, command: command, ofKind: kind, knownKinds: kinds, options: options, progress: $0)
+            }
+            let lines = "\(grouped(report.lines)) \(report.lines == 1 ? "line" : "lines")"
+            return show(report, text: "\(lines) checked, nothing sent")
         }
-        let spool = try Spool()
-        var writer = Spool.Writer(spool)
-        let file = try check(target) { try writer.add($0, order: $1) }
-        try writer.flush()
+        let load = try checking {
+            try FileLoad(path, command: command, ofKind: kind, knownKinds: kinds, options: options, progress: $0)
+        }
         let exitCode = Mutex<Int32?>(nil)
         try await withSignalHandler {
-            try await cluster.withCluster { try await send(file, spool, to: $0) { exitCode.withLock { $0 } } }
+            try await cluster.withCluster { try await send(load, to: $0) { exitCode.withLock { $0 } } }
         } handler: {
             await Interruption.handle { code in
                 exitCode.withLock { $0 = code }
@@ -106,72 +106,49 @@ struct LoadOptions: ParsableArguments, Sendable {
         }
     }
 
-    private func check(_ target: LoadTarget, keep: (LoadLine, UInt64) throws -> Void) throws -> CheckedFile {
-        let name = path == "-" ? "standard input" : path
-        let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
-        var status = stat()
-        guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
-            throw CommandFailure.noSuchThing("\(name) cannot be read: \(errorText())")
+    /// Shows a progress bar, unless the file is small.
+    private func checking<Value>(_ body: (OperationProgress) throws -> Value) throws -> Value {
+        try output.withProgress("checking", .bytes) { bar in
+            try body { bytes, size in if bytes >= 1 << 20 { bar.show(bytes, of: size) } }
         }
-        defer { if path != "-" { close(descriptor) } }
-        let isRegular = status.st_mode & S_IFMT == S_IFREG
-        let size = isRegular ? Int64(status.st_size) : nil
-        var other = stat()
-        if let refused, isRegular, stat(refused, &other) == 0,
-            (other.st_dev, other.st_ino) == (status.st_dev, status.st_ino)
-        {
-            throw CommandFailure.usage("--refused would overwrite \(name); name another file.")
-        }
-        let file = try output.withProgress("checking", .bytes) { bar in
-            try CheckedFile(
-                TextLines(file: descriptor, name: name), name: name, target: target, label: label,
-                keepsSource: refused != nil, progress: { if $0 >= 1 << 20 { bar.show($0, of: size) } },
-                keep: keep)
-        }
-        if !file.unusedColumns.isEmpty {
-            note("Unused columns: \(Printable.text(file.unusedColumns.prefix(20).joined(separator: ", ")))")
-        }
-        if !target.knowsMembers, file.table != nil {
-            note(
-                "This program does not know the members of \(target.command), so values that are JSON are sent as such."
-            )
-        }
-        return file
     }
 
     /// - Parameter signalExit: the exit code, once a signal has arrived.
-    private func send(
-        _ file: CheckedFile, _ spool: Spool, to cluster: Cluster, signalExit: @escaping () -> Int32?
-    ) async throws {
-        let total = file.content.lines
+    private func send(_ load: FileLoad, to cluster: Cluster, signalExit: @escaping @Sendable () -> Int32?) async throws
+    {
         let bar = ProgressBar("loading", .count("lines"), isQuiet: output.json)
-        let settings = Loader.Settings(
-            hasGrown: grown, skipsDoubtful: skipDoubtful, refusedPath: refused, timeout: self.cluster.longLimit)
-        var loader = try await Loader(file, spool, to: cluster, settings) {
-            signalExit() != nil
-        } progress: {
-            bar.show(Int64($0), of: Int64(total))
-        }
-        let done: Int
+        let report: FileLoad.Report
         do {
             defer { bar.end() }
-            done = try await loader.run()
+            report = try await load.send(
+                to: cluster, progress: { bar.show($0, of: $1) }, until: { signalExit() != nil })
         }
-        for line in loader.notes { note(line) }
-        if done < total, let code = signalExit() {
-            note("Stopped after \(grouped(done)) of \(grouped(total)) lines. Load the file again to complete it.")
+        let total = grouped(report.lines)
+        if report.remaining > 0, let code = signalExit() {
+            for line in report.notes { note(line) }
+            let done = grouped(report.lines - report.remaining)
+            note("Stopped after \(done) of \(total) lines. Load the file again to complete it.")
             Foundation.exit(code)
         }
-        let report = loader.report
-        output.show(
+        let earlier = report.refusedEarlier > 0 ? ", \(grouped(report.refusedEarlier)) refused earlier" : ""
+        show(
             report,
             text: "\(grouped(report.applied)) applied, \(grouped(report.repeated)) repeated, "
-                + "\(grouped(report.refused)) refused")
+                + "\(grouped(report.refused)) refused\(earlier)")
         guard report.refused > 0 else { return }
+        let label = report.refused == report.lines ? ", with a new --label if they are unchanged" : ""
         throw CommandFailure(
             .refused, "refused",
-            "\(grouped(report.refused)) of \(grouped(total)) lines \(report.refused == 1 ? "was" : "were") refused. "
-                + "Loading the file again does not retry them; load them as a file of their own.")
+            "\(grouped(report.refused)) of \(total) lines \(report.refused == 1 ? "was" : "were") refused. "
+                + "Loading the file again does not retry them; load them as a file of their own\(label).")
+    }
+
+    private func show(_ report: FileLoad.Report, text: String) {
+        var report = report
+        // It may come from a variable that is not set.
+        if label == "" { report.notes.append("--label is empty, and has no effect.") }
+        for line in report.notes { note(line) }
+        output.show(report, text: text)
     }
 
     /// Not with `--json`, where standard error has only errors.

@@ -1,5 +1,5 @@
 import Foundation
-import HoldfastOperations
+import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProcesses
 
@@ -24,6 +24,9 @@ struct TextLines {
     private(set) var bytesRead: Int64 = 0
     /// The bytes of UTF-8 up to the end of the last line.
     private(set) var offset: Int64 = 0
+    /// False if the text stops within the last line that was read.
+    private(set) var hasLineEnd = true
+    private(set) var hasByteOrderMark = false
 
     private let source: () throws -> [UInt8]
     private var encoding: Encoding?
@@ -36,7 +39,7 @@ struct TextLines {
     private enum Encoding { case utf8, utf16Little, utf16Big }
 
     static let lineBytesMax = Limits.payloadBytesMax
-    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+    static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
     /// - Parameter source: gives the next bytes, and none at the end.
     init(source: @escaping () throws -> [UInt8]) { self.source = source }
@@ -47,7 +50,9 @@ struct TextLines {
             while true {
                 let count = read(file, &bytes, bytes.count)
                 if count >= 0 { return Array(bytes[..<count]) }
-                guard errno == EINTR else { throw CommandFailure.noSuchThing("\(name) cannot be read: \(errorText())") }
+                guard errno == EINTR else {
+                    throw OperationFailure.noSuchThing("\(name) cannot be read: \(errorText())")
+                }
             }
         }
     }
@@ -83,6 +88,8 @@ struct TextLines {
         offset += Int64(next - start)
         start = next
         number += 1
+        hasLineEnd = end < text.count
+        if number == 1 { hasByteOrderMark = line.starts(with: Self.byteOrderMark) }
         // Files that were joined have one in the middle.
         while line.starts(with: Self.byteOrderMark) { line.removeFirst(Self.byteOrderMark.count) }
         return line
@@ -149,6 +156,7 @@ extension UInt8 {
     static let carriageReturn = UInt8(ascii: "\r")
     static let quote = UInt8(ascii: "\"")
 
+    var lowercased: UInt8 { self &- UInt8(ascii: "A") < 26 ? self | 0x20 : self }
     var isDigit: Bool { self &- UInt8(ascii: "0") < 10 }
 }
 

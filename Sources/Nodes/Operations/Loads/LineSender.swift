@@ -18,10 +18,12 @@ struct LineSender: Sendable {
         var line: LoadLine
     }
 
-    /// Lines that had taken effect before are in no member.
+    /// Lines without a key of their own that had taken effect before are in no member.
     struct Outcome: Sendable {
         var applied = 0
         var refused: [(index: Int, line: LoadLine, reason: String)] = []
+        /// Their entity has seen their own key before.
+        var repeatedKeys: [Item] = []
         /// Their shard does not know whether they have taken effect.
         var doubtful: [Item] = []
         /// Why some lines have no answer.
@@ -43,6 +45,7 @@ struct LineSender: Sendable {
             for await outcome in group {
                 total.applied += outcome.applied
                 total.refused += outcome.refused
+                total.repeatedKeys += outcome.repeatedKeys
                 total.doubtful += outcome.doubtful
                 total.failure = total.failure ?? outcome.failure
             }
@@ -90,7 +93,12 @@ struct LineSender: Sendable {
             var trouble: Failure?
             for (item, response) in zip(open, responses) {
                 switch response {
-                case .committed, .answered: if !response.isReplayed { outcome.applied += 1 }
+                case .committed, .answered:
+                    if !response.isReplayed {
+                        outcome.applied += 1
+                    } else if !item.line.key.isEmpty {
+                        outcome.repeatedKeys.append(item)
+                    }
                 case .refused(let refusal): outcome.refused.append((item.index, item.line, refusal.message))
                 case .failed(let failed) where failed.failure.code == .sessionExpired: outcome.doubtful.append(item)
                 case .failed(let failed) where failed.outcome != .invalid:

@@ -2,15 +2,27 @@ import Foundation
 import HoldfastDirectory
 import HoldfastEngine
 import HoldfastNode
-import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
 import Logging
+import Synchronization
 import TestSupport
 import Testing
 
-@testable import HoldfastCLI
+@testable import HoldfastOperations
+
+extension FileLoad.Options {
+    fileprivate init(
+        label: String = "", hasGrown: Bool = false, skipsDoubtful: Bool = false, refusedPath: String? = nil
+    ) {
+        self.init()
+        self.label = label
+        self.hasGrown = hasGrown
+        self.skipsDoubtful = skipsDoubtful
+        self.refusedPath = refusedPath
+    }
+}
 
 /// Loads into a node that forgets all but its newest keys at once.
 @Suite(.queued, .timeLimit(.minutes(2))) struct LoaderTests {
@@ -21,42 +33,51 @@ import Testing
         var refusedPath: String { folder + "/refused" }
         var refusedText: String { get throws { try String(contentsOfFile: refusedPath, encoding: .utf8) } }
 
-        func prepare(_ text: String, _ command: String = "counter increment", label: String = "") throws -> (
-            CheckedFile, Spool
-        ) {
-            let spool = try Spool()
-            var writer = Spool.Writer(spool)
-            var file = try CheckedFile(bytes: Array(text.utf8), command, label: label) { try writer.add($0, order: $1) }
-            try writer.flush()
-            file.step = 10
-            return (file, spool)
+        func prepare(_ text: String, _ command: String = "counter increment", with options: FileLoad.Options = .init())
+            throws -> FileLoad
+        {
+            let path = folder + "/\(UUID())"
+            try Data(text.utf8).write(to: URL(fileURLWithPath: path))
+            let names = command.split(separator: " ").map(String.init)
+            var load = try FileLoad(
+                path, command: names[1], ofKind: names[0], knownKinds: [Counter.self, Notebook.self], options: options)
+            load.file.step = 10
+            return load
+        }
+
+        /// - Parameter stop: interrupts the step that begins there.
+        func report(
+            _ text: String, _ command: String = "counter increment", with options: FileLoad.Options = .init(),
+            stop: Int = .max
+        ) async throws -> FileLoad.Report {
+            let reached = Mutex<[Int64]>([])
+            return try await prepare(text, command, with: options).send(to: cluster) { done, _ in
+                reached.withLock { $0.append(done) }
+            } until: {
+                // Progress is first shown before any line may be sent.
+                reached.withLock { $0.dropFirst().contains { $0 >= stop } }
+            }
         }
 
         /// Applied, repeated and refused.
-        /// - Parameter stop: interrupts the step that begins there.
         @discardableResult
         func load(
-            _ text: String, _ command: String = "counter increment", label: String = "",
-            with settings: Loader.Settings = .init(), stop: Int = .max
+            _ text: String, _ command: String = "counter increment", with options: FileLoad.Options = .init(),
+            stop: Int = .max
         ) async throws -> [Int] {
-            let (file, spool) = try prepare(text, command, label: label)
-            var reached: [Int] = []
-            // Progress is first shown before any line may be sent.
-            var loader = try await Loader(
-                file, spool, to: cluster, settings, isStopping: { reached.dropFirst().contains { $0 >= stop } },
-                progress: { reached.append($0) })
-            _ = try await loader.run()
-            return [loader.report.applied, loader.report.repeated, loader.report.refused]
+            let report = try await report(text, command, with: options, stop: stop)
+            return [report.applied, report.repeated, report.refused]
         }
 
         /// Leaves what a loader leaves that is killed when it has sent `sent` lines of the second step.
         func crash(_ text: String, _ command: String = "counter increment", sent: Int) async throws {
             try await load(text, command, stop: 0)
-            let (file, spool) = try prepare(text, command)
+            let prepared = try prepare(text, command)
+            let file = prepared.file
             let table = try await LoadTable(cluster, kind: file.target.kind, timeout: .seconds(60))
             var record = try await table.record(file.id)
             record = try await table.advance(file.id, record, done: 10, sent: 20, refused: 0)
-            var lines = Spool.Reader(spool)
+            var lines = Spool.Reader(prepared.spool)
             let items = try (10..<10 + sent).map { LineSender.Item(index: $0, line: try lines.line(at: $0).line) }
             let sender = LineSender(
                 cluster: cluster, target: file.target, load: file.id, position: try FeedPosition(record.beforeDoubt),
@@ -73,7 +94,9 @@ import Testing
             try await cluster.entities(Counter.self)[id].state().state.balance
         }
 
-        func failure(of text: String, _ command: String = "counter increment", with settings: Loader.Settings = .init())
+        func failure(
+            of text: String, _ command: String = "counter increment", with settings: FileLoad.Options = .init()
+        )
             async -> OperationFailure?
         {
             do { try await load(text, command, with: settings) } catch { return .describing(error) }
@@ -120,8 +143,21 @@ import Testing
             try await it.forgetKeys()
             #expect(try await it.load(file(1...25)) == [0, 25, 0])
             #expect(try await it.balance() == 325)
-            #expect(try await it.load(file(1...25), label: "again") == [25, 0, 0])
+            #expect(try await it.load(file(1...25), with: .init(label: "again")) == [25, 0, 0])
             #expect(try await it.balance() == 650)
+        }
+    }
+
+    @Test func `a program loads a file with two calls`() async throws {
+        try await run { (it) async throws in
+            let path = it.folder + "/usage.csv"
+            let cluster = it.cluster
+            try "id,by\na,10\na,2\n".write(toFile: path, atomically: false, encoding: .utf8)
+            let load = try FileLoad(path, command: "increment", of: Counter.self)
+            let report = try await load.send(to: cluster)
+            #expect(report.applied == 2 && report.remaining == 0 && report.notes.isEmpty)
+            #expect(try await load.send(to: cluster).repeated == 2)
+            #expect(try await it.balance() == 12)
         }
     }
 
@@ -148,7 +184,7 @@ import Testing
             try await it.crash(file(1...25), sent: 4)
             try await it.forgetKeys()
             let failure = await it.failure(of: file(1...25))
-            #expect(failure?.code == "in-doubt" && failure?.message.hasPrefix("lines 12 to 21 of file") == true)
+            #expect(failure?.code == "in-doubt" && failure?.message.hasPrefix("lines 12 to 21 of ") == true)
             #expect(try await it.balance() == 105)
             #expect(
                 try await it.load(file(1...25), with: .init(skipsDoubtful: true, refusedPath: it.refusedPath)) == [
@@ -181,6 +217,122 @@ import Testing
             let older = await it.failure(of: file(1...28), with: .init(hasGrown: true))
             #expect(older?.code == "similar-load")
             #expect(try await it.balance() == 496)
+        }
+    }
+
+    @Test func `a new day that begins with the same commands counts whole, and can grow`() async throws {
+        func log(_ day: Int, calls: Int) -> String {
+            "time,id,by\n" + (1...calls).map { "\(day)T\($0),a,1\n" }.joined()
+        }
+        try await run { (it) async throws in
+            let grown = FileLoad.Options(hasGrown: true)
+            #expect(try await it.report(log(1, calls: 3), with: grown).notes.last?.contains("No earlier load") == true)
+            let tuesday = try await it.report(log(2, calls: 4), with: grown)
+            #expect(tuesday.applied == 4 && tuesday.notes.last?.contains("taken as another file") == true)
+            #expect(try await it.load(log(3, calls: 5)) == [5, 0, 0])
+            let later = try await it.report(log(2, calls: 6), with: grown)
+            #expect(later.applied == 2 && later.notes.last?.contains("taken to begin with the 4 lines") == true)
+            #expect(try await it.balance() == 14)
+        }
+    }
+
+    @Test func `a grown file keeps its refusals, and they are not called repeated`() async throws {
+        try await run { (it) async throws in
+            let options = FileLoad.Options(hasGrown: true, refusedPath: it.refusedPath)
+            var text = "\u{FEFF}id,by,max,note\na,1,5,\na,9,5,=1+1\n"
+            #expect(try await it.load(text, "counter add", with: options) == [1, 0, 1])
+            for (line, expected) in [
+                ("a,2,5,\n", [1, 1, 0, 1]), ("a,8,5,\n", [0, 2, 1, 1]), ("a,1,5,\n", [1, 2, 0, 2]),
+            ] {
+                text += line
+                let report = try await it.report(text, "counter add", with: options)
+                #expect([report.applied, report.repeated, report.refused, report.refusedEarlier] == expected)
+                #expect(!report.notes.contains { $0.contains(it.refusedPath) }, "\(report.notes)")
+            }
+            let bytes = Array(try Data(contentsOf: URL(fileURLWithPath: it.refusedPath)))
+            let refused = String(decoding: bytes, as: UTF8.self)
+            #expect(bytes.starts(with: TextLines.byteOrderMark) && refused.contains("a,9,5,\"\t=1+1\"\n"))
+            #expect(try await it.load(refused, "counter add") == [0, 0, 2])
+            let other = try await it.report("id,by\nb,1\n", "counter add", with: options)
+            #expect(other.notes.last?.contains("has replaced") == true)
+        }
+    }
+
+    @Test func `lines that repeat a key are named`() async throws {
+        try await run { (it) async throws in
+            let report = try await it.report("id,by,key\na,1,secret\na,1,secret\na,1,secret\n")
+            #expect(report.applied == 1 && report.notes.count == 1, "\(report)")
+            #expect(report.notes[0].hasPrefix("2 lines have a key") && report.notes[0].contains("“secret” in line 3"))
+        }
+    }
+
+    /// A log of calls, and how many of its first ones have counted.
+    private struct Log {
+        var calls: [(time: Int, id: String, by: Int64)] = []
+        var counted = 0
+
+        func text(delimiter: String = ",", end: String = "\n", timePrefix: String = "") -> String {
+            let rows = [["id", "by", "time"]] + calls.map { [$0.id, "\($0.by)", "\(timePrefix)\($0.time)"] }
+            return rows.map { $0.joined(separator: delimiter) + end }.joined()
+        }
+    }
+
+    private enum Change: CaseIterable {
+        case none, growth, rotation, savedAgain, cutOff, sortedAgain, newestFirst, timesRewritten
+    }
+
+    /// Few customers and amounts, so that days often begin alike. The job always passes `--grown`.
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func `in any sequence of files, each call counts once, or the load stops or says what it assumed`(seed: UInt64)
+        async throws
+    {
+        try await run { (it) async throws in
+            var random = RandomGenerator(seed: seed)
+            var model: [String: Int64] = ["a": 0, "b": 0]
+            var log = Log()
+            var time = 0
+            var exactLoads = 0
+            for step in 0..<40 {
+                let change = (Change.allCases + [.growth, .growth, .rotation]).randomElement(using: &random)!
+                if change == .rotation { log = Log() }
+                for _ in 0..<(change == .none ? 0 : Int.random(in: 1...4, using: &random)) {
+                    time += 1
+                    log.calls.append(
+                        (time, Bool.random(using: &random) ? "a" : "b", .random(in: 1...2, using: &random)))
+                }
+                var shown = log
+                if change == .sortedAgain { shown.calls[..<log.counted].shuffle(using: &random) }
+                if change == .newestFirst { shown.calls.reverse() }
+                let text =
+                    switch change {
+                    case .savedAgain: "\u{FEFF}" + shown.text(delimiter: ";", end: "\r\n")
+                    case .cutOff: String(shown.text().dropLast("\(time)".count + 2))
+                    case .timesRewritten: shown.text(timePrefix: "T")
+                    default: shown.text()
+                    }
+                let what = "seed \(seed), step \(step), \(change): \(text)"
+                let isChanged = [.sortedAgain, .newestFirst, .timesRewritten].contains(change)
+                var calls = log.calls[log.counted...]
+                do {
+                    let report = try await it.report(text, with: .init(hasGrown: true))
+                    #expect(change != .cutOff && report.remaining == 0, "\(what)")
+                    if log.counted > 0, report.repeated == 0 {
+                        // Too little of the changed file is left to recognize it.
+                        #expect(isChanged && report.notes.contains { $0.contains("all its lines count") }, "\(what)")
+                        #expect(change == .timesRewritten || log.counted < CheckedFile.evidenceMin, "\(what)")
+                        calls = log.calls[...]
+                    } else {
+                        exactLoads += 1
+                    }
+                    for call in calls { model[call.id, default: 0] += call.by }
+                    log.counted = log.calls.count
+                    if isChanged { log = Log() }
+                } catch let failure as OperationFailure {
+                    #expect(failure.code == (change == .cutOff ? "malformed" : "similar-load"), "\(what) \(failure)")
+                }
+                #expect(try await ["a": it.balance("a"), "b": it.balance("b")] == model, "\(what)")
+            }
+            #expect(exactLoads >= 15)
         }
     }
 
@@ -227,7 +379,7 @@ import Testing
                 return isJSON ? #"{"id":"n\#(number)","text":"\#(text)"}"# : "n\(number);\(text);\"two\nlines\""
             }
             let text = ((isJSON ? [] : ["id;text;remark"]) + lines).joined(separator: "\n")
-            let settings = Loader.Settings(refusedPath: it.refusedPath)
+            let settings = FileLoad.Options(refusedPath: it.refusedPath)
             try "of another load\n".write(toFile: it.refusedPath, atomically: false, encoding: .utf8)
             #expect(try await it.load(text, "notebook write", with: settings, stop: 10) == [17, 0, 3])
             let early = try it.refusedText
@@ -237,7 +389,7 @@ import Testing
             #expect(try it.refusedText == whole)
 
             var ids: [String] = []
-            let (source, _) = try it.prepare(text, "notebook write")
+            let source = try it.prepare(text, "notebook write").file
             _ = try CheckedFile(bytes: Array(whole.utf8), "notebook write") { line, _ in
                 ids.append(String(decoding: line.id, as: UTF8.self))
             }
@@ -283,7 +435,7 @@ import Testing
             // As after `--until`: the record says 25 lines and names an entry that the log does not have.
             var position = try await records.end()
             position.cursors[0] = LogCursor(index: LogIndex(1_000), term: Term(1))
-            try await it.cluster.entities(LoadRecord.self)[try it.prepare(text).0.id].send(
+            try await it.cluster.entities(LoadRecord.self)[try it.prepare(text).file.id].send(
                 LoadRecord.Advance(from: 10, done: 25, sent: 25, refused: 0, position: "\(position)"))
             #expect(try await it.load(text) == [15, 10, 0])
             #expect(try await it.load(text) == [0, 25, 0])

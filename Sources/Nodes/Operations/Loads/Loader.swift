@@ -1,0 +1,179 @@
+import HoldfastNode
+import HoldfastPrimitives
+
+/// Sends those lines of a file that the cluster does not have.
+///
+/// A load goes in steps. Its record allows a step before its lines are sent, and counts it as done once all have their
+/// answer. So a crash leaves one step in doubt, and the keys of its lines tell which have taken effect.
+struct Loader {
+    private let file: CheckedFile
+    private let spool: Spool
+    private let cluster: Cluster
+    private let options: FileLoad.Options
+    private let table: LoadTable
+    private let isStopping: () -> Bool
+    private let progress: (Int) -> Void
+
+    private var report: FileLoad.Report
+    private var lines: Spool.Reader
+    private var refusedFile: RefusedLines?
+    private var refusalsShown = 0
+    private var repeatedKeys: (count: Int, first: LoadLine?) = (0, nil)
+
+    private static let refusalsShownMax = 10
+
+    /// - Parameters:
+    ///   - isStopping: if true, the load ends after the current step, with no line in doubt.
+    ///   - progress: gets the number of lines that are done.
+    init(
+        _ load: FileLoad, to cluster: Cluster, isStopping: @escaping () -> Bool, progress: @escaping (Int) -> Void
+    ) async throws {
+        file = load.file
+        spool = load.spool
+        options = load.options
+        report = FileLoad.Report(load.file)
+        self.cluster = cluster
+        self.isStopping = isStopping
+        self.progress = progress
+        table = try await LoadTable(cluster, kind: file.target.kind, timeout: options.timeout)
+        lines = Spool.Reader(spool)
+    }
+
+    mutating func run() async throws -> FileLoad.Report {
+        guard file.content.lines > 0 else { return report }
+        var record = try await table.record(file.id)
+        if record.plan == nil {
+            var earlier = EarlierLoads(of: file, spool, in: table, hasGrown: options.hasGrown)
+            let previous = try await earlier.continued()
+            report.notes += earlier.notes
+            if let previous {
+                let done = try await complete(previous.id, previous.record, isWanted: previous.record.isUnfinished)
+                guard done == previous.record.lines else { return try await conclude(previous.id, done: done) }
+            }
+            let plan = LoadRecord.Plan(
+                content: file.content, step: file.step, previous: previous?.id, skipped: previous?.record.lines ?? 0)
+            record = try await table.begin(file.id, plan)
+        }
+        try file.requireSame(as: record)
+        if !record.isUnfinished {
+            report.notes.append("These lines were loaded at \(record.time). To count them once more, add --label.")
+        }
+        return try await conclude(file.id, done: try await complete(file.id, record, isWanted: true))
+    }
+
+    /// Accounts for the lines that this run has not sent.
+    private mutating func conclude(_ id: String, done: Int) async throws -> FileLoad.Report {
+        let refused = try await table.refusals(through: id)
+        report.refusedEarlier = max(0, refused - report.refused)
+        report.repeated = done - report.applied - report.refused - report.refusedEarlier
+        if let line = repeatedKeys.first {
+            report.notes.append(
+                "\(counted(repeatedKeys.count, "line has", "lines have")) a key that the same entity had before, in this "
+                    + "file or elsewhere, and did not count again. The first is \(line.key.shown) in line \(line.number)."
+            )
+        }
+        if report.refusedEarlier > 0 {
+            report.notes.append(
+                "\(counted(report.refusedEarlier, "line was", "lines were")) refused while the file was shorter, and "
+                    + "no run retries them.")
+        }
+        guard let path = options.refusedPath else { return report }
+        if refusedFile?.hasReplaced == true { report.notes.append("This load has replaced what was in \(path).") }
+        let missing = refused - (refusedFile?.count ?? 0)
+        if missing > 0 {
+            report.notes.append("This run has not written the refusals of other runs (\(grouped(missing))) to \(path).")
+        }
+        return report
+    }
+
+    // MARK: Steps
+
+    /// Sends what is missing of this file's load, or of a shorter one that it continues.
+    /// - Parameter isWanted: whether its refusals belong in the report.
+    /// - Returns: how many lines are done.
+    private mutating func complete(_ id: String, _ record: LoadRecord, isWanted: Bool) async throws -> Int {
+        var record = record
+        if let restarted = try await table.restartIfSetBack(id, record) {
+            // The keys of a file in another order belong to other places in it.
+            if id == file.id { try file.requireSame(as: restarted) }
+            // Notes on what had been loaded no longer hold.
+            report.notes =
+                file.notes + [
+                    "A restore or recovery may have undone lines of this load, so they were sent again under their keys."
+                ]
+            record = restarted
+        }
+        guard let plan = record.plan else { return 0 }
+        if let previous = plan.previous, record.done == plan.skipped, record.sent > plan.skipped {
+            let done = try await complete(previous, try await table.record(previous), isWanted: false)
+            guard done == plan.skipped else { return done }
+        }
+        if record.isUnfinished, refusedFile == nil, let path = options.refusedPath {
+            refusedFile = try RefusedLines(path: path, of: file, keeping: record.done)
+        }
+        func end(after done: Int) -> Int { min(done + plan.step, plan.content.lines) }
+        while record.isUnfinished, !isStopping() || record.sent > record.done {
+            progress(record.done)
+            let isAllowed = record.sent > record.done
+            let done = isAllowed ? end(after: record.done) : record.done
+            do {
+                let refused = isAllowed ? try await send(record.done..<done, of: id, record) : 0
+                let isLast = isStopping()
+                record = try await table.advance(
+                    id, record, done: done, sent: isLast ? done : end(after: done), refused: refused)
+                if isLast { break }
+            } catch {
+                throw stopped(by: error, record)
+            }
+        }
+        if isWanted { report.refused += record.refused }
+        return record.done
+    }
+
+    /// - Returns: how many were refused.
+    private mutating func send(_ step: Range<Int>, of id: String, _ record: LoadRecord) async throws -> Int {
+        var items: [LineSender.Item] = []
+        for index in step { items.append(LineSender.Item(index: index, line: try lines.line(at: index).line)) }
+        let sender = LineSender(
+            cluster: cluster, target: file.target, load: id, position: try FeedPosition(record.beforeDoubt),
+            timeout: options.timeout)
+        var outcome = await sender.send(items, stopsAtDoubt: !options.skipsDoubtful)
+        report.applied += outcome.applied
+        repeatedKeys.count += outcome.repeatedKeys.count
+        if repeatedKeys.first == nil { repeatedKeys.first = outcome.repeatedKeys.min { $0.index < $1.index }?.line }
+        if let failure = outcome.failure { throw failure }
+        guard outcome.doubtful.isEmpty || options.skipsDoubtful else {
+            let (first, last) = (outcome.doubtful.map(\.line.number).min() ?? 0, items.last?.line.number ?? 0)
+            throw OperationFailure(
+                .refused, "in-doubt",
+                "lines \(first) to \(last) of \(file.name) may have been sent before, and the cluster has forgotten "
+                    + "keys since. It cannot tell which of them have counted, so the load stops there. Add "
+                    + "--skip-doubtful --refused FILE to load the rest and get the lines in doubt with their keys. "
+                    + "`holdfast kinds set \(file.target.kind) --remember-keys` gives later loads more time.")
+        }
+        for item in outcome.doubtful {
+            let key = String(decoding: sender.key(of: item), as: UTF8.self)
+            outcome.refused.append((item.index, item.line, "in doubt: it may have counted, under the key \(key)"))
+        }
+        outcome.refused.sort { $0.index < $1.index }
+        try refusedFile?.append(outcome.refused)
+        for (_, line, reason) in outcome.refused.prefix(Self.refusalsShownMax - refusalsShown) {
+            report.notes.append("line \(line.number): \(Printable.text(reason))")
+            refusalsShown += 1
+        }
+        return outcome.refused.count
+    }
+
+    private func stopped(by error: any Error, _ record: LoadRecord) -> OperationFailure {
+        var failure = OperationFailure.describing(error)
+        // Running it again does not help with these.
+        guard failure.code != "in-doubt", failure.code != Failure.Code.unknownCommand.rawValue else { return failure }
+        // Exit code 69 would say that nothing happened.
+        if failure.kind == .unavailable { (failure.kind, failure.code) = (.outcomeUnknown, "outcome-unknown") }
+        failure.message =
+            "the load stopped with \(grouped(record.done)) of \(grouped(file.content.lines)) lines done, and up to "
+            + "\(grouped(record.sent - record.done)) more under way. Run it again soon to complete it; no line will "
+            + "count twice. The cause: \(failure.message)"
+        return failure
+    }
+}
