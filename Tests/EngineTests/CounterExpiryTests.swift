@@ -1,3 +1,4 @@
+import HoldfastDirectory
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives

@@ -111,7 +111,7 @@ extension FileLoad.Options {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var configuration = NodeConfiguration(dataDirectory: folder + "/data")
         configuration.listenAddress = "127.0.0.1:0"
-        configuration.logger = .silent
+        configuration.logger.logLevel = .critical
         configuration.engine.formats = FormatVersion.oldest...format
         configuration.engine.shard.memory.keysMin = Self.keysMin
         configuration.engine.shard.memory.keysPerBucket = 4
@@ -120,7 +120,7 @@ extension FileLoad.Options {
         do {
             _ = try await node.entities(Counter.self, shards: 1)
             _ = try await node.entities(Notebook.self, shards: 2)
-            let cluster = try await Cluster.connect(to: [node.address], logger: .silent)
+            let cluster = try await Cluster.connect(to: [node.address], logger: configuration.logger)
             try await cluster.closing { try await body(Fixture(cluster: $0, folder: folder)) }
         } catch {
             await node.stop()
