@@ -339,7 +339,7 @@ extension FileLoad.Options {
     @Test func `a file that resembles a loaded one is refused`() async throws {
         try await run { (it) async throws in
             try await it.load(file(1...120))
-            let otherDay = file(1...120).replacing("by\na,1\n", with: "by,day\na,1,Monday\n")
+            let otherDay = file(1...120).replacing("by\na,1\n", with: "by,day\na,1,Monday\n") + "\n"
             for text in [file((1...120).reversed()), file(1...110), file(Array(1...119) + [7]), otherDay] {
                 #expect(
                     await it.failure(of: text, with: .init(hasGrown: true))?.code == "similar-load")

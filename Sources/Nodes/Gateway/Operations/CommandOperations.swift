@@ -52,7 +52,7 @@ private let commandResponses = Responses.common.errors(413, 415)
     )
     .adding(409, "The key was used for another command")
     .adding(412, "The entity's revision does not fit If-Match or If-None-Match")
-    .adding(422, "The entity refused; a counter with an expiry sends Retry-After", .error(["refusal": "{refusal}"]))
+    .adding(422, "The entity refused; with Retry-After if an expiry is pending", .error(["refusal": "{refusal}"]))
     .adding(500, "The entity's code made something that cannot be stored")
     .adding(504, "It may have happened: retry under the same key to find out")
 

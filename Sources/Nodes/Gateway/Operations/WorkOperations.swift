@@ -40,7 +40,7 @@ extension HTTPOperation {
             body: .required(.record(["kind": .name, "id": .entityID], optional: ["cancel": .nullable(.text)])),
             handler: timers),
         HTTPOperation(
-            .get, "/v1/timers/{kind}/{id}", id: "{kind}-timers", "List an entity's timers, such as a counter's expiry",
+            .get, "/v1/timers/{kind}/{id}", id: "{kind}-timers", "List an entity's timers, such as its expiry",
             role: .read, scope: .entities, label: "timers", responses: .read(.record(["timers": .objects])),
             handler: listTimers),
         HTTPOperation(
