@@ -71,7 +71,7 @@ struct PythonSource {
                 @property
                 def \(names.claim("prepare"))(self) -> _\(kind.type)Preparer:
                     \"""Its commands and queries, for a batch.\"""
-                    return _\(kind.type)Preparer(self)
+                    return _\(kind.type)Preparer(self._requests)
 
                 def \(names.claim("events"))(self, *, after: int = 0) -> Iterator[\(recorded(kind))]:
                     \"""Its events up to now, after a revision or from the first one on.\"""

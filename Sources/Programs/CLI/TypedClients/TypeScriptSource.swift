@@ -16,6 +16,7 @@ struct TypeScriptSource {
             "type _Filters = { [name in (typeof _filters)[number]]?: string };", "",
         ]
         for declaration in client.declarations { lines += declare(declaration) + [""] }
+        lines += refusals + [""]
         for kind in client.kinds { lines += entity(kind) + [""] }
         lines += ["/** The entities of the program. */", "export class Client extends Cluster {"]
         // `await` calls a method `then` if there is one.
@@ -29,12 +30,26 @@ struct TypeScriptSource {
         lines.append(
             """
 
-              /** Sends any number of requests, a thousand at a time, and returns the result or error of each, in their order. A batch is not atomic. */
+              /** Sends any number of requests in parts, and returns the result or error of each, in their order. A batch is not atomic. */
               \(names.claim("batch"))<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
                 return this._batch(requests);
               }
             """)
         return (lines + ["}"]).joined(separator: "\n") + "\n"
+    }
+
+    /// The type of each command's refusal, for `isRefused`.
+    private var refusals: [String] {
+        var lines = ["interface _Refusals {"]
+        for kind in client.kinds {
+            lines.append("  \(Words.quoted(kind.name)): {")
+            for message in kind.messages {
+                guard let refusal = message.refusal else { continue }
+                lines.append("    \(Words.quoted(message.name)): \(type(refusal));")
+            }
+            lines.append("  };")
+        }
+        return lines + ["}"]
     }
 
     private func entity(_ kind: TypedClient.Kind) -> [String] {

@@ -72,15 +72,16 @@ package struct TypedClient {
     static let reservedTypes: Set<String> = [
         // In both languages.
         "Aggregated", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity", "Erased", "ErrorDetails",
-        "FeedOptions", "HoldfastError", "Iterable", "Kind", "Listed", "NotCommitted", "OutcomeUnknown", "Prepared",
-        "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot",
+        "FeedOptions", "HoldfastError", "Iterable", "Kind", "Listed", "NO_KEY", "NotCommitted", "OutcomeUnknown",
+        "Prepared", "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot", "TypeError",
         // In TypeScript.
         "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN",
         "Number", "Object", "Omit", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder",
         "TextEncoder", "URL", "Uint8Array",
         // In Python.
-        "Any", "BlockingIOError", "Callable", "Exception", "False", "Generic", "IndexError", "Iterator", "Literal",
-        "LookupError", "None", "NotRequired", "OSError", "Sequence", "True", "TypeError", "TypeVar", "TypedDict",
-        "Unpack", "ValueError",
+        "Any", "BaseException", "BlockingIOError", "Callable", "Coroutine", "Exception", "False", "Generic",
+        "IndexError", "Iterator", "Literal", "LookupError", "None", "NotImplementedError", "NotRequired", "OSError",
+        "RuntimeError", "Sequence", "StopIteration", "TimeoutError", "True", "TypeVar", "TypedDict", "Unpack",
+        "ValueError",
     ]
 }
