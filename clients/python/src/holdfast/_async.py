@@ -1,0 +1,204 @@
+"""The calls of the printed client, for asyncio. A test compares their signatures."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from datetime import datetime
+from typing import Any, Generic, Literal, TypeVar, Unpack
+
+from ._aiohttp import AsyncCluster
+from ._printed import (
+    Aggregated,
+    CounterAdd,
+    CounterEvent,
+    CounterIncrement,
+    CounterIncremented,
+    CounterSet,
+    CounterState,
+    Erased,
+    HoldfastError,
+    Listed,
+    Prepared,
+    Receipt,
+    Recorded,
+    Snapshot,
+    _Command,
+    _CounterPreparer,
+    _EntityRequests,
+    _Feed,
+    _Filters,
+    _known,
+    _list_page,
+    _Page,
+    _search,
+)
+
+_Result = TypeVar("_Result")
+_State = TypeVar("_State")
+_Entity = TypeVar("_Entity")
+_Event = TypeVar("_Event")
+
+
+def key_of(error: BaseException) -> str | None:
+    """The key of the command that was cancelled, from its `CancelledError` or from the `TimeoutError` of asyncio.
+
+    The command may have taken effect: send it again under this key. None if no command with a key was under way.
+    """
+    cancellation = error.__cause__ if isinstance(error, TimeoutError) else error
+    key: str | None = getattr(cancellation, "holdfast_key", None)
+    return key
+
+
+@contextlib.contextmanager
+def _keeping_key(command: _Command) -> Iterator[_Command]:
+    try:
+        yield command
+    except asyncio.CancelledError as error:
+        # Not a subclass of the error: `asyncio.timeout` of Python 3.11 would not recognize it.
+        vars(error)["holdfast_key"] = command.key
+        raise
+
+
+async def _items(cluster: AsyncCluster, page: _Page | None) -> AsyncIterator[Any]:
+    while page:
+        items, page = page.turn(await cluster._read(page.method, page.path, page.member, page.body))
+        for item in items:
+            yield item
+
+
+class AsyncEntity(Generic[_State]):
+    """An entity, for commands and queries.
+
+    A command with `wait` waits up to so many seconds, at most 60, for the end of its messages and effects.
+    """
+
+    def __init__(self, cluster: AsyncCluster, kind: str, id: str) -> None:
+        self._cluster = cluster
+        self._requests = _EntityRequests(cluster, kind, id)
+
+    async def state(
+        self, *, revision: int | None = None, at: datetime | str | None = None, is_local: bool = False
+    ) -> Snapshot[_State]:
+        """Its current state, or an earlier one.
+
+        `at`: a time with its zone. `is_local`: ask one replica, which may be a moment behind.
+        """
+        return await self._requests.state(revision, at, is_local)
+
+    async def erase(self, *, key: str | None = None) -> Erased:
+        """Erases its state and events on all nodes."""
+        with _keeping_key(self._requests.command(key)) as command:
+            return await self._requests.erase(command)
+
+    async def _send(
+        self, name: str, body: Any, key: str | None, if_revision: int | None, wait: int | None
+    ) -> Receipt[Any]:
+        with _keeping_key(self._requests.command(key)) as command:
+            return await self._requests.send(name, body, command, if_revision, wait)
+
+
+class AsyncKind(Generic[_Entity, _State, _Event]):
+    """All entities of a kind. Call it with an id to get one of them."""
+
+    def __init__(self, cluster: AsyncCluster, name: str, entity: Callable[[AsyncCluster, str, str], _Entity]) -> None:
+        self._cluster = cluster
+        self._name = name
+        self._entity = entity
+
+    def __call__(self, id: str) -> _Entity:
+        return self._entity(self._cluster, self._name, id)
+
+    def entities(
+        self, *, order_by: str | None = None, limit: int | None = None, **filters: Unpack[_Filters]
+    ) -> AsyncIterator[Listed[_State]]:
+        """Lists the entities with events, or `limit` of them.
+
+        `where` is an SQLite expression over id, revision and state: state->>'balance' < 10
+        `order_by`, as "balance desc", needs a limit of at most 1,024.
+        """
+        choices = {"order-by": order_by, **_known(filters, "entities")}
+        return _items(self._cluster, _list_page(self._name, choices, limit))
+
+    def select(
+        self, value: str, *, order_by: str | None = None, limit: int | None = None, **filters: Unpack[_Filters]
+    ) -> AsyncIterator[Listed[Any]]:
+        """As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression."""
+        choices = {"select": value, "order-by": order_by, **_known(filters, "select")}
+        return _items(self._cluster, _list_page(self._name, choices, limit))
+
+    async def aggregate(
+        self, *, sum: str | None = None, min: str | None = None, max: str | None = None, **filters: Unpack[_Filters]
+    ) -> Aggregated:
+        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression."""
+        search = _search({"sum": sum, "min": min, "max": max, **_known(filters, "aggregate")})
+        aggregated: Aggregated = await self._cluster._read("GET", f"/v1/aggregates/{self._name}{search}", "count")
+        return aggregated
+
+    def events(self, *, after: str | None = None, types: Sequence[str] = ()) -> AsyncIterator[_Event]:
+        """All events up to now, after a position or from the oldest one on."""
+        return _items(self._cluster, _Feed(self._name, after, types).page())
+
+    async def follow(self, *, after: str | None = None, types: Sequence[str] = ()) -> AsyncIterator[_Event]:
+        """All events and then new ones as they happen, without end. Reconnects if necessary.
+
+        `after="now"` skips the existing events.
+        """
+        feed = _Feed(self._name, after, types)
+        while True:
+            async with contextlib.aclosing(await feed.open(self._cluster)) as chunks:
+                with contextlib.suppress(ValueError):
+                    async for chunk in chunks:
+                        for event in feed.take(chunk):
+                            yield event
+
+
+class AsyncCounter(AsyncEntity[CounterState]):
+    """One entity of the kind `counter`."""
+
+    @property
+    def prepare(self) -> _CounterPreparer:
+        """Its commands and queries, for a batch."""
+        return _CounterPreparer(self._requests)
+
+    def events(self, *, after: int = 0) -> AsyncIterator[Recorded[Literal["incremented"], CounterIncremented]]:
+        """Its events up to now, after a revision or from the first one on."""
+        return _items(self._cluster, self._requests.events(after))
+
+    async def increment(
+        self, body: CounterIncrement, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    ) -> Receipt[int]:
+        """The refusal is CounterRefusal."""
+        return await self._send("increment", body, key, if_revision, wait)
+
+    async def add(
+        self, body: CounterAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    ) -> Receipt[int]:
+        """The refusal is CounterAddRefusal."""
+        return await self._send("add", body, key, if_revision, wait)
+
+    async def set(
+        self, body: CounterSet, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    ) -> Receipt[int]:
+        """Replies with the balance before."""
+        return await self._send("set", body, key, if_revision, wait)
+
+    async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
+        reply: int = await self._requests.ask("balance", body, is_local)
+        return reply
+
+
+class AsyncClient(AsyncCluster):
+    """The built-in kinds, for asyncio. Close it with `async with` or `aclose`."""
+
+    async def batch(self, requests: Iterable[Prepared[_Result]]) -> list[_Result | HoldfastError]:
+        """Sends any number of requests in parts, and returns the result or error of each, in their order.
+
+        A batch is not atomic. If it is cancelled, pass the same objects again: they have the keys.
+        """
+        return await self._perform_batch(requests)
+
+    @property
+    def counter(self) -> AsyncKind[AsyncCounter, CounterState, CounterEvent]:
+        return AsyncKind(self, "counter", AsyncCounter)

@@ -1,0 +1,180 @@
+"""Nodes on this machine for tests, which can kill, pause and restart them."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Self
+
+_START_SECONDS = 120
+
+
+class _Port:
+    """A free port of the loopback address. While its node is down, it is held, so that no other program gets it."""
+
+    def __init__(self) -> None:
+        self.number = 0
+        self._socket: socket.socket | None = None
+        self.hold()
+
+    def hold(self) -> None:
+        if not self._socket:
+            self._socket = socket.socket()
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            self._socket.bind(("127.0.0.1", self.number))
+            self.number = self._socket.getsockname()[1]
+
+    def release(self) -> None:
+        if self._socket:
+            self._socket.close()
+            self._socket = None
+
+
+class LocalNode:
+    """A node of a `LocalCluster`. It keeps its data and addresses over restarts."""
+
+    def __init__(self, cluster: LocalCluster, folder: Path) -> None:
+        self._cluster = cluster
+        self._port = _Port()
+        self._http_port = _Port()
+        self._process: subprocess.Popen[bytes] | None = None
+        self._is_paused = False
+        self.folder = folder
+        self.log = folder.with_suffix(".log")
+        # For clients, and for `holdfast --connect`.
+        self.url = f"http://127.0.0.1:{self._http_port.number}"
+        self.address = f"127.0.0.1:{self._port.number}"
+
+    def kill(self) -> None:
+        """Ends the process with SIGKILL. Its connections close, and new ones are refused."""
+        if self._process:
+            self._end()
+            self._port.hold()
+            self._http_port.hold()
+
+    def pause(self) -> None:
+        """Stops the process with SIGSTOP. Its connections stay open and silent, as those of a machine without power."""
+        self._running().send_signal(signal.SIGSTOP)
+        self._is_paused = True
+
+    def resume(self) -> None:
+        """Continues after `pause`."""
+        self._running().send_signal(signal.SIGCONT)
+        self._is_paused = False
+
+    def restart(self) -> None:
+        """Kills the node if it runs, and starts it. If most nodes run then, it waits until they are ready."""
+        self.kill()
+        self._start()
+        running = [node for node in self._cluster.nodes if node._process and not node._is_paused]
+        if 2 * len(running) > len(self._cluster.nodes):
+            for node in running:
+                node._wait_until_ready()
+
+    def _running(self) -> subprocess.Popen[bytes]:
+        if not self._process:
+            raise RuntimeError(f"the node at {self.url} was killed: restart it first")
+        return self._process
+
+    def _start(self) -> None:
+        cluster = self._cluster
+        words = ["node", "--data", str(self.folder), "--listen", self.address]
+        words += ["--http", self.url.removeprefix("http://"), *cluster._arguments]
+        if self is not cluster.nodes[0]:
+            words += ["--seed", cluster.nodes[0].address]
+        self._port.release()
+        self._http_port.release()
+        with self.log.open("ab") as log:
+            self._process = subprocess.Popen(
+                [cluster.program, *words], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment()
+            )
+
+    def _end(self) -> None:
+        if self._process:
+            self._process.kill()
+            self._process.wait()
+        self._process = None
+        self._is_paused = False
+
+    def _wait_until_ready(self) -> None:
+        deadline = time.monotonic() + _START_SECONDS
+        while not self._is_ready():
+            code = self._running().poll()
+            if code is not None or time.monotonic() > deadline:
+                problem = f"is not ready after {_START_SECONDS} s" if code is None else f"has ended with code {code}"
+                last_lines = "\n".join(self.log.read_text(errors="replace").splitlines()[-5:])
+                raise RuntimeError(f"the node at {self.url} {problem}. The end of {self.log}:\n{last_lines}")
+            time.sleep(0.05)
+
+    def _is_ready(self) -> bool:
+        connection = http.client.HTTPConnection("127.0.0.1", self._http_port.number, timeout=5)
+        with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+            connection.request("GET", "/readyz")
+            return connection.getresponse().status == 200
+        return False
+
+
+class LocalCluster:
+    """Nodes on the loopback address, without TLS. They run during a `with` block, and keep their data in `folder`.
+
+    `program`: `holdfast`, or your own program. `arguments`: further options of its command `node`.
+    """
+
+    def __init__(
+        self, folder: str | Path, *, nodes: int = 3, program: str = "holdfast", arguments: Sequence[str] = ()
+    ) -> None:
+        found = shutil.which(program)
+        if not found:
+            raise FileNotFoundError(f"there is no program {program!r}: put it into PATH, or give its path")
+        if nodes < 1:
+            raise ValueError(f"a cluster needs at least one node, not {nodes}")
+        Path(folder).mkdir(parents=True, exist_ok=True)
+        self.program = os.path.abspath(found)
+        self._arguments = arguments
+        self.nodes = [LocalNode(self, Path(folder).absolute() / f"node{number}") for number in range(1, nodes + 1)]
+        self.urls = [node.url for node in self.nodes]
+
+    def __enter__(self) -> Self:
+        try:
+            for node in self.nodes:
+                node._start()
+            for node in self.nodes:
+                node._wait_until_ready()
+            self.wait_until_settled()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for node in self.nodes:
+            node._end()
+            node._port.release()
+            node._http_port.release()
+
+    def wait_until_settled(self) -> None:
+        """Waits until all nodes are up and all shards have their replicas, so that the cluster can spare a node."""
+        self.run("cluster", "wait", str(len(self.nodes)), "--settled", "--timeout", str(_START_SECONDS))
+
+    def run(self, *words: str) -> str:
+        """Runs a command of the program against this cluster, and returns its output."""
+        environment = _environment() | {"HOLDFAST_CONNECT": ",".join(node.address for node in self.nodes)}
+        result = subprocess.run(
+            [self.program, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True, env=environment
+        )
+        if result.returncode != 0:
+            raise RuntimeError(f"`{' '.join(words)}` has ended with code {result.returncode}: {result.stderr.strip()}")
+        return result.stdout
+
+
+def _environment() -> dict[str, str]:
+    """Without the user's settings, which could lead a test to a real cluster or archive."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}

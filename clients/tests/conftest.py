@@ -1,0 +1,44 @@
+import contextlib
+import subprocess
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+from drivers import COMMANDS, Driver
+
+
+class Clients:
+    """The drivers of all clients."""
+
+    def __init__(self, drivers: list[Driver]) -> None:
+        self.drivers = drivers
+
+    def each(self, test: Callable[[Driver], Any]) -> dict[str, Any]:
+        """Runs the test for all of them at once, as most of its time is waiting."""
+
+        def named(driver: Driver) -> Any:
+            try:
+                return test(driver)
+            except BaseException as error:
+                error.add_note(f"client: {driver.name}")
+                raise
+
+        with ThreadPoolExecutor(len(self.drivers)) as threads:
+            return dict(zip(COMMANDS, threads.map(named, self.drivers), strict=True))
+
+
+@pytest.fixture(scope="module")
+def clients() -> Iterator[Clients]:
+    with contextlib.ExitStack() as stack:
+        yield Clients([stack.enter_context(contextlib.closing(Driver(name))) for name in COMMANDS])
+
+
+@pytest.fixture(scope="session")
+def certificate(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A self-signed certificate for the loopback address, and its key."""
+    file = tmp_path_factory.mktemp("tls") / "node.pem"
+    words = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node -keyout - -addext"
+    file.write_bytes(subprocess.check_output([*words.split(), "subjectAltName=IP:127.0.0.1"], stderr=subprocess.PIPE))
+    return file

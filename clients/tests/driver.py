@@ -1,0 +1,127 @@
+"""Performs the calls of `drivers.py` with `Client` or `AsyncClient`."""
+
+import asyncio
+import inspect
+import json
+import math
+import pickle
+import sys
+import time
+from collections.abc import AsyncIterator, Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import holdfast
+
+IS_ASYNC = sys.argv[1] == "asyncio"
+
+
+class Driver:
+    def __init__(self) -> None:
+        self.client: Any = None
+        self.prepared: list[Any] = []
+        self.error_key = ""
+        self.callers: list[asyncio.Task[None]] = []
+        self.is_counting = False
+        self.counted: list[tuple[float, float, Any]] = []
+
+    def revive(self, value: dict[str, Any]) -> Any:
+        values = {"NaN": math.nan, "Infinity": math.inf, "NO_KEY": holdfast.NO_KEY, "set": {1}}
+        return (values | {"error key": self.error_key})[value["$"]] if "$" in value else value
+
+    def describe(self, result: Any) -> Any:
+        if isinstance(result, holdfast.HoldfastError):
+            # Every error goes the way to another process.
+            error = pickle.loads(pickle.dumps(result))
+            assert str(error) == str(result)
+            if isinstance(error, holdfast.OutcomeUnknown):
+                self.error_key = error.key
+            detail = error.refusal["balance"] if isinstance(error, holdfast.Refused) else error.code
+            return f"{type(error).__name__} {error.status} {detail}"
+        if isinstance(result, holdfast.Receipt):
+            return f"replayed {result.reply}" if result.replayed else result.reply
+        return result
+
+    async def outcome(self, call: dict[str, Any]) -> Any:
+        try:
+            return self.describe(await self.perform(call))
+        except holdfast.HoldfastError as error:
+            return self.describe(error)
+        except (ValueError, TypeError):
+            return "invalid"
+
+    async def perform(self, call: dict[str, Any]) -> Any:
+        options = call.get("options", {})
+        match call["call"]:
+            case "client":
+                if IS_ASYNC and self.client:
+                    await self.client.aclose()
+                self.client = (holdfast.AsyncClient if IS_ASYNC else holdfast.Client)(call["urls"], **options)
+            case "add":
+                return await run(lambda: self.client.counter(call["id"]).add(call["body"], **options))
+            case "balance":
+                return await run(lambda: self.client.counter(call["id"]).balance(**options))
+            case "state":
+                return (await run(lambda: self.client.counter(call["id"]).state(**options))).state["balance"]
+            case "history":
+                return await members(self.client.counter(call["id"]).events(**options), "revision")
+            case "erase":
+                return (await run(lambda: self.client.counter(call["id"]).erase(**options)))["receipt"]["revision"]
+            case "aggregate":
+                totals = await run(lambda: self.client.counter.aggregate(**options))
+                return totals.get("sum", totals["count"])
+            case "entities" | "events":
+                return await members(getattr(self.client.counter, call["call"])(**options), "id")
+            case "follow":
+                return await members(self.client.counter.follow(**options), "id", 2)
+            case "batch":
+                self.prepared = [
+                    self.client.counter(each["id"]).prepare.add(each["body"], **each["options"])
+                    for each in call["commands"]
+                ] or self.prepared
+                return [self.describe(result) for result in await run(lambda: self.client.batch(self.prepared))]
+            case "start":
+                self.is_counting = True
+                self.counted = []
+                self.callers = [asyncio.create_task(self.count(call["prefix"])) for _ in range(call["callers"])]
+            case "answered":
+                wanted = len(self.counted) + call["count"]
+                while len(self.counted) < wanted:
+                    await asyncio.sleep(0.02)
+            case "stop":
+                self.is_counting = False
+                await asyncio.gather(*self.callers)
+                return self.counted
+        return None
+
+    async def count(self, prefix: str) -> None:
+        while self.is_counting:
+            began = time.time()
+            result = await self.outcome({"call": "add", "id": f"{prefix}{len(self.counted) % 20}", "body": {"by": 1}})
+            self.counted.append((time.time(), time.time() - began, result))
+
+
+async def run(call: Callable[[], Any]) -> Any:
+    result = call() if IS_ASYNC else await asyncio.to_thread(call)
+    assert inspect.isawaitable(result) == IS_ASYNC
+    return await result if IS_ASYNC else result
+
+
+async def members(items: Any, name: str, count: int | None = None) -> list[Any]:
+    found: list[Any] = []
+    while len(found) != count:
+        item = await (anext(items, None) if isinstance(items, AsyncIterator) else asyncio.to_thread(next, items, None))
+        if item is None:
+            break
+        found.append(item[name])
+    return found
+
+
+async def main() -> None:
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(64))
+    driver = Driver()
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        print(json.dumps(await driver.outcome(json.loads(line, object_hook=driver.revive))), flush=True)
+
+
+asyncio.run(main())

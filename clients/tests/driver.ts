@@ -1,0 +1,120 @@
+// Performs the calls of `drivers.py` with the npm package.
+
+import { Client, HoldfastError, NO_KEY, OutcomeUnknown, isRefused, type Prepared, type Receipt } from "holdfast";
+
+declare const process: { stdin: AsyncIterable<Uint8Array> };
+
+let client: Client;
+let prepared: Array<Prepared<Receipt<number>>> = [];
+let errorKey = "";
+let callers: Array<Promise<void>> = [];
+let isCounting = false;
+let counted: unknown[] = [];
+
+function revive(_name: string, value: any): unknown {
+  const values: Record<string, unknown> = { NaN, Infinity, NO_KEY, set: new Set([1]), "error key": errorKey };
+  return value?.$ ? values[value.$] : value;
+}
+
+/** Translates from Python's names and units. */
+function optionsOf({ options = {} }: any): any {
+  const entries = Object.entries<any>(options).map(([name, value]) => {
+    if (name === "timeout") return ["timeoutMilliseconds", value * 1_000];
+    return [name === "wait" ? "waitSeconds" : name.replace(/_(.)/g, (_, letter) => letter.toUpperCase()), value];
+  });
+  return Object.fromEntries(entries);
+}
+
+function describeError(thrown: HoldfastError): string {
+  // Every error goes the way to a worker.
+  const error = HoldfastError.from(structuredClone({ ...thrown }));
+  if (error.message !== thrown.message || isRefused(error, "counter", "increment")) throw new Error("it is another error");
+  if (error instanceof OutcomeUnknown) errorKey = error.key;
+  if (!isRefused(error, "counter", "add")) return `${error.name} ${error.status} ${error.code}`;
+  // @ts-expect-error: the refusal has a type.
+  error.refusal.balanse;
+  const balance: number = error.refusal.balance;
+  return `${error.name} ${error.status} ${balance}`;
+}
+
+function describe(result: Receipt<number> | HoldfastError): unknown {
+  if (result instanceof HoldfastError) return describeError(result);
+  return result.replayed ? `replayed ${result.reply}` : result.reply;
+}
+
+async function members<Item>(items: AsyncIterable<Item>, name: keyof Item, count?: number): Promise<unknown[]> {
+  const found = [];
+  for await (const item of items) if (found.push(item[name]) === count) break;
+  return found;
+}
+
+async function count(prefix: string): Promise<void> {
+  while (isCounting) {
+    const began = Date.now();
+    const result = await outcome({ call: "add", id: `${prefix}${counted.length % 20}`, body: { by: 1 } });
+    counted.push([Date.now() / 1_000, (Date.now() - began) / 1_000, result]);
+  }
+}
+
+async function perform(call: any): Promise<unknown> {
+  const options = optionsOf(call);
+  switch (call.call) {
+    case "client":
+      client = new Client(call.urls, options);
+      return null;
+    case "add":
+      return describe(await client.counter(call.id).add(call.body, options));
+    case "balance":
+      return client.counter(call.id).balance({}, options);
+    case "state":
+      return (await client.counter(call.id).state(options)).state.balance;
+    case "history":
+      return members(client.counter(call.id).events(options), "revision");
+    case "erase":
+      return (await client.counter(call.id).erase(options)).receipt.revision;
+    case "aggregate": {
+      const totals = await client.counter.aggregate(options);
+      return totals.sum ?? totals.count;
+    }
+    case "entities":
+      return members(client.counter.entities(options), "id");
+    case "events":
+      return members(client.counter.events(options), "id");
+    case "follow":
+      return members(client.counter.follow(options), "id", 2);
+    case "batch":
+      if (call.commands.length > 0) prepared = call.commands.map((each: any) => client.counter(each.id).prepare.add(each.body, optionsOf(each)));
+      return (await client.batch(prepared)).map(describe);
+    case "start":
+      isCounting = true;
+      counted = [];
+      callers = Array.from({ length: call.callers }, () => count(call.prefix));
+      return null;
+    case "answered":
+      for (const wanted = counted.length + call.count; counted.length < wanted; ) await new Promise((resume) => setTimeout(resume, 20));
+      return null;
+    case "stop":
+      isCounting = false;
+      await Promise.all(callers);
+      return counted;
+  }
+  throw new Error(`there is no call ${call.call}`);
+}
+
+async function outcome(call: unknown): Promise<unknown> {
+  try {
+    return await perform(call);
+  } catch (error) {
+    if (error instanceof HoldfastError) return describeError(error);
+    if (error instanceof RangeError || error instanceof TypeError) return "invalid";
+    throw error;
+  }
+}
+
+// The lines are ASCII.
+let rest = "";
+for await (const chunk of process.stdin) {
+  const lines = (rest + new TextDecoder().decode(chunk)).split("\n");
+  rest = lines.pop()!;
+  for (const line of lines) console.log(JSON.stringify(await outcome(JSON.parse(line, revive))));
+}

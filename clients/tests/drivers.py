@@ -1,0 +1,91 @@
+"""Runs a client in a process of its own. `driver.py` and `driver.ts` take the same calls, as lines of JSON."""
+
+from __future__ import annotations
+
+import json
+import os
+import select
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+# A line for the driver. Options have Python's names, and times are in seconds.
+Call = dict[str, Any]
+
+# Values that JSON lacks.
+NAN = {"$": "NaN"}
+INFINITY = {"$": "Infinity"}
+NO_KEY = {"$": "NO_KEY"}
+A_SET = {"$": "set"}
+# The key of the last OutcomeUnknown.
+ERROR_KEY = {"$": "error key"}
+
+# Where tools/system/clients has installed the npm package and compiled `driver.ts`.
+APPLICATION = Path(os.environ["CLIENTS_APPLICATION"])
+COMMANDS = {
+    "python": [sys.executable, str(Path(__file__).with_name("driver.py")), "blocking"],
+    "asyncio": [sys.executable, str(Path(__file__).with_name("driver.py")), "asyncio"],
+    "typescript": ["node", str(APPLICATION / "driver.js")],
+}
+ANSWER_SECONDS = 120
+
+
+class Driver:
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self._process = subprocess.Popen(COMMANDS[name], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def call(self, call: Call) -> Any:
+        """The result, or the error as "NAME STATUS CODE", or "invalid" for an argument that the client refuses."""
+        assert self._process.stdin and self._process.stdout
+        self._process.stdin.write(json.dumps(call).encode() + b"\n")
+        self._process.stdin.flush()
+        if not select.select([self._process.stdout], [], [], ANSWER_SECONDS)[0]:
+            self._process.kill()
+            raise TimeoutError(f"{self.name} has not answered {call['call']} in {ANSWER_SECONDS} s")
+        line = self._process.stdout.readline()
+        assert line, f"{self.name} has ended in {call['call']}"
+        return json.loads(line)
+
+    def close(self) -> None:
+        with self._process:
+            self._process.kill()
+
+
+def client(urls: str | list[str], **options: Any) -> Call:
+    return {"call": "client", "urls": urls, "options": options}
+
+
+def add(body: Any = None, id: Any = "a", **options: Any) -> Call:
+    return {"call": "add", "id": id, "body": body or {"by": 1}, "options": options}
+
+
+def entity(call: str, id: Any = "a", **options: Any) -> Call:
+    """`balance`, `state`, `history` or `erase`."""
+    return {"call": call, "id": id, "options": options}
+
+
+def kind(call: str, **options: Any) -> Call:
+    """`aggregate`, `entities`, `events`, or `follow` for two events. The last three give ids."""
+    return {"call": call, "options": options}
+
+
+def batch(*commands: Call) -> Call:
+    """Prepares and sends the commands; without any, sends the same objects again."""
+    return {"call": "batch", "commands": commands}
+
+
+def start_counting(prefix: str, callers: int) -> Call:
+    """Adds 1 to each of 20 counters in turn, from so many threads or tasks. So every node owns some of them."""
+    return {"call": "start", "prefix": prefix, "callers": callers}
+
+
+def answered(count: int) -> Call:
+    """Waits until so many more of those calls have ended."""
+    return {"call": "answered", "count": count}
+
+
+def stop_counting() -> Call:
+    """Gives the end, the duration and the result of each call."""
+    return {"call": "stop"}

@@ -1,0 +1,145 @@
+"""What only the Python package has: cancellation, pickles, and the fixtures."""
+
+import asyncio
+import inspect
+import multiprocessing
+import pickle
+import ssl
+from collections.abc import Awaitable, Callable
+from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import holdfast
+import mocks
+import pytest
+from holdfast import AsyncClient, Client, OutcomeUnknown, Refused, key_of
+from holdfast.testing import LocalCluster
+
+DOWN = mocks.error(503, "no-majority", mocks.LATER)
+
+
+def parameters(owner: type) -> dict[str, Any]:
+    return {
+        name: inspect.signature(member).parameters if inspect.isfunction(member) else None
+        for name, member in inspect.getmembers(owner)
+        if not name.startswith("_") and name != "aclose"
+    }
+
+
+@pytest.mark.parametrize("name", ["Client", "Kind", "Counter"])
+def test_the_asynchronous_client_has_the_same_calls(name: str) -> None:
+    assert parameters(getattr(holdfast, "Async" + name)) == parameters(getattr(holdfast, name))
+
+
+def test_the_package_exports_the_types_of_the_built_in_kinds() -> None:
+    assert {name for name in vars(holdfast._printed) if name.startswith("Counter")} <= set(holdfast.__all__)
+
+
+async def arrival(script: mocks.Script) -> None:
+    def wait() -> None:
+        with script.changed:
+            assert script.changed.wait_for(lambda: script.seen, mocks.WAIT_SECONDS)
+
+    await asyncio.to_thread(wait)
+
+
+async def cancel(call: Awaitable[Any], script: mocks.Script) -> None:
+    task = asyncio.ensure_future(call)
+    await arrival(script)
+    task.cancel()
+    await task
+
+
+async def time_out(call: Awaitable[Any], script: mocks.Script) -> None:
+    async with asyncio.timeout(None) as limit:
+        expiry = asyncio.create_task(arrival(script))
+        expiry.add_done_callback(lambda _: limit.reschedule(0))
+        await call
+
+
+async def wait_for(call: Awaitable[Any], script: mocks.Script) -> None:
+    task = asyncio.ensure_future(call)
+    await arrival(script)
+    await asyncio.wait_for(task, 0.001)
+
+
+@pytest.mark.parametrize("end", [cancel, time_out, wait_for])
+def test_a_cancelled_command_keeps_its_key_and_its_doubt(end: Callable[..., Awaitable[None]]) -> None:
+    script = mocks.Script([mocks.never, DOWN])
+
+    async def main(urls: list[str]) -> None:
+        async with AsyncClient(urls) as client:
+            with pytest.raises((asyncio.CancelledError, TimeoutError)) as caught:
+                await end(client.counter("a").add({"by": 1}), script)
+            assert key_of(caught.value) == script.seen[0].key
+            with pytest.raises(OutcomeUnknown):
+                await client.counter("a").add({"by": 1}, key=key_of(caught.value))
+
+    with mocks.running(["mock"], script) as urls:
+        asyncio.run(main(urls))
+
+
+def test_a_cancelled_batch_keeps_its_doubt() -> None:
+    script = mocks.Script([mocks.never, DOWN])
+
+    async def main(urls: list[str]) -> None:
+        async with AsyncClient(urls) as client:
+            requests = [client.counter("a").prepare.add({"by": 1})]
+            with pytest.raises(asyncio.CancelledError):
+                await cancel(client.batch(requests), script)
+        assert isinstance(Client(urls).batch(pickle.loads(pickle.dumps(requests)))[0], OutcomeUnknown)
+
+    with mocks.running(["mock"], script) as urls:
+        asyncio.run(main(urls))
+
+
+def test_the_blocking_client_works_within_an_event_loop_and_both_trust_a_given_ca(certificate: Path) -> None:
+    context = ssl.create_default_context(cafile=certificate)
+
+    async def main(urls: list[str]) -> None:
+        assert Client(urls, context=context).counter("a").balance() == 1
+        async with AsyncClient(urls, context=context) as client:
+            assert await client.counter("a").balance() == 1
+
+    with mocks.running(["untrusted"], mocks.Script([mocks.ok]), certificate) as urls:
+        asyncio.run(main(urls))
+
+
+def test_the_blocking_client_leaves_a_node_that_reads_no_body() -> None:
+    # More than the buffers of a socket hold. One of the two calls begins with the paused node.
+    body: Any = {"by": 1, "note": "x" * 6_000_000}
+    with mocks.running(["paused", "mock"], mocks.Script([mocks.ok])) as urls, Client(urls, timeout=11) as client:
+        assert [client.counter("a").add(body, wait=60).reply for _ in range(2)] == [1, 1]
+
+
+def add_one(client: Client) -> None:
+    client.counter("a").add({"by": 1})
+
+
+def test_a_client_goes_to_a_worker_and_its_refusal_comes_back() -> None:
+    with (
+        mocks.running(["mock"], mocks.Script([mocks.ok, mocks.error(422, "refused")])) as urls,
+        Client(urls) as client,
+        ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool,
+    ):
+        add_one(client)
+        error = pool.submit(add_one, client).exception(mocks.WAIT_SECONDS)
+    assert isinstance(error, Refused) and error.refusal == {"balance": 7}
+
+
+@pytest.mark.holdfast(nodes=2, arguments=["--shards", "1"])
+def test_a_cluster_keeps_its_data_when_all_nodes_restart(holdfast_cluster: LocalCluster) -> None:
+    with Client(holdfast_cluster.urls) as client:
+        assert client.counter("a").add({"by": 3}).shard == "counter/0"
+        for node in holdfast_cluster.nodes:
+            node.kill()
+        for node in holdfast_cluster.nodes:
+            node.restart()
+        assert client.counter("a").balance() == 3
+
+
+def test_a_node_that_cannot_start_says_why(tmp_path: Path, pytestconfig: pytest.Config) -> None:
+    cluster = LocalCluster(tmp_path, program=pytestconfig.getoption("--holdfast-program"), arguments=["--shards", "0"])
+    with pytest.raises(RuntimeError, match=r"(?s)has ended with code 64.*shards"), cluster:
+        pass

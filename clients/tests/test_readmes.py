@@ -1,0 +1,40 @@
+"""The examples of the packages' READMEs run, and print what follows their arrows."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from drivers import APPLICATION
+from holdfast.testing import LocalNode
+
+
+def examples(package: str) -> list[str]:
+    readme = (Path(__file__).parents[1] / package / "README.md").read_text()
+    return re.findall(r"```(?:python|ts)\n(.*?)```", readme, re.DOTALL)
+
+
+def check(example: str, *command: str) -> None:
+    output = subprocess.check_output(command, cwd=APPLICATION, text=True, timeout=120)
+    assert output.splitlines() == re.findall(r"→ (.*)", example)
+
+
+@pytest.mark.holdfast(arguments=["--shards", "1"])
+def test_programs(holdfast_node: LocalNode) -> None:
+    blocking, asynchronous, _ = examples("python")
+    [typescript] = examples("typescript")
+    python = (blocking + asynchronous).replace("http://127.0.0.1:7480", holdfast_node.url)
+    check(python, sys.executable, "-c", python)
+    javascript = typescript.replace("http://127.0.0.1:7480", holdfast_node.url)
+    check(javascript, "node", "--input-type=module", "--eval", javascript)
+
+
+@pytest.mark.holdfast(arguments=["--shards", "1"])
+def test_the_test(holdfast_cluster: object) -> None:
+    exec(examples("python")[-1] + "test_a_silent_node_loses_nothing(cluster)", {"cluster": holdfast_cluster})
+
+
+def test_the_printed_client_needs_no_package() -> None:
+    printed = Path(__file__).parents[1] / "python/src/holdfast/_printed.py"
+    subprocess.run([sys.executable, "-I", "-S", printed], check=True, timeout=120)
