@@ -44,4 +44,5 @@ def _cluster(request: pytest.FixtureRequest, folders: pytest.TempPathFactory, **
         raise pytest.UsageError("the marker `holdfast` takes only named arguments, as nodes=5")
     options: dict[str, Any] = {"program": request.config.getoption("--holdfast-program")}
     options |= marker.kwargs if marker else {}
-    return LocalCluster(folders.mktemp("holdfast"), **options | fixed)
+    options |= fixed
+    return LocalCluster(folders.mktemp("holdfast"), **options)
