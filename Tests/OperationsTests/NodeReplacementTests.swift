@@ -62,14 +62,15 @@ struct NodeReplacementTests {
         for node in [two, one] { await node.stop() }
     }
 
-    @Test func `a repair moves the old node's pins to the new one, and returns its name`() async throws {
+    @Test func `a repair gives the old node's pins and name to the new one`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let (one, two, three) = try await startThree()
         _ = try await one.change(.move(group: one.clusterMap().group("counter/1"), node: three.id))
         await three.stop()
 
         let done = try await NodeReplacement.run(configuration("three", seeds: [one.address]), kinds: [Counter.self])
-        #expect(done.newName == "node-4" && done.pinned == ["counter/1"])
+        #expect(done.newName == "three" && done.pinned == ["counter/1"])
+        #expect(try await one.clusterMap().node("three").id == NodeID(4))
         #expect(try await one.status().shards.compactMap(\.pinned) == [NodeID(4)])
         for node in [two, one] { await node.stop() }
     }

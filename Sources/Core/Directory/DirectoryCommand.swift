@@ -42,12 +42,14 @@ public enum DirectoryCommand: Hashable, Codable, Sendable {
 /// A command with a request id. Repeating a command changes nothing, unless another one has undone it meanwhile; the id
 /// covers that case.
 ///
-/// Its JSON is the command's with one more member, which older coordinators ignore.
+/// Its JSON is the command's with more members, which older coordinators ignore.
 package struct DirectoryChange: Codable, Sendable {
     package var command: DirectoryCommand
     package var request: UniqueID?
+    /// For a `join` without a name: the member that the new node replaces, and whose name it gets.
+    package var predecessor: NodeID?
 
-    private enum CodingKeys: CodingKey { case request }
+    private enum CodingKeys: CodingKey { case request, predecessor }
 
     /// Gives an id to the commands that can be undone.
     package init(_ command: DirectoryCommand, request: UniqueID) {
@@ -62,13 +64,16 @@ package struct DirectoryChange: Codable, Sendable {
 
     package init(from decoder: any Decoder) throws {
         command = try DirectoryCommand(from: decoder)
-        request = try decoder.container(keyedBy: CodingKeys.self).decodeIfPresent(UniqueID.self, forKey: .request)
+        let values = try decoder.container(keyedBy: CodingKeys.self)
+        request = try values.decodeIfPresent(UniqueID.self, forKey: .request)
+        predecessor = try values.decodeIfPresent(NodeID.self, forKey: .predecessor)
     }
 
     package func encode(to encoder: any Encoder) throws {
         try command.encode(to: encoder)
         var values = encoder.container(keyedBy: CodingKeys.self)
         try values.encodeIfPresent(request, forKey: .request)
+        try values.encodeIfPresent(predecessor, forKey: .predecessor)
     }
 }
 

@@ -64,9 +64,8 @@ extension DirectoryState {
     public func member(named text: String) throws(DirectoryRefusal) -> Member {
         if let number = UInt32(text), let member = member(NodeID(number)) { return member }
         guard
-            let member = members.first(where: {
-                $0.status != .removed && ($0.name == text || $0.address.description == text)
-            })
+            let member = members.named(text)
+                ?? members.first(where: { $0.status != .removed && $0.address.description == text })
         else { throw .unknownNode(text) }
         return member
     }

@@ -3,7 +3,7 @@ public import HoldfastPrimitives
 /// A node of the cluster. Removed members stay in the list, as their ids are never reused.
 public struct Member: Hashable, Codable, Sendable {
     public var id: NodeID
-    /// Unique among the members that are not removed.
+    /// Unique among the members that are not removed, except that a repaired node has its predecessor's at once.
     public var name: String
     /// Where other nodes reach it, as of its newest start.
     public var address: NodeAddress
@@ -44,6 +44,14 @@ public enum MemberStatus: String, Hashable, Codable, Sendable, CaseIterable {
 
     /// Whether the node has joined and is not leaving, so that it counts as a host of replicas.
     var isActive: Bool { self == .up || self == .down }
+}
+
+extension [Member] {
+    /// The one that a name means. A repaired node takes it over when its predecessor begins to leave.
+    package func named(_ name: String) -> Member? {
+        let namesakes = filter { $0.name == name && $0.status != .removed }
+        return namesakes.first { $0.status.isActive } ?? namesakes.last
+    }
 }
 
 /// A process with a journal that wants to join.
@@ -92,11 +100,11 @@ extension DirectoryState {
         if arrival.name.isEmpty {
             // Another node may already have this name.
             var name = "node-\(nextNode)"
-            while currentMember(named: name) != nil { name += "x" }
+            while members.named(name) != nil { name += "x" }
             return name
         }
         try Names.checkNode(arrival.name)
-        if let other = currentMember(named: arrival.name) {
+        if let other = members.named(arrival.name) {
             throw DirectoryRefusal(
                 .nameTaken,
                 "the name '\(arrival.name)' belongs to node \(other.id) at \(other.address); choose another, or first run `holdfast cluster remove \(other.id)` if that node is lost"
@@ -105,8 +113,15 @@ extension DirectoryState {
         return arrival.name
     }
 
-    private func currentMember(named name: String) -> Member? {
-        members.first { $0.name == name && $0.status != .removed }
+    /// The events of a `join`, with the name of the member that the new node replaces, unless a third has that by now.
+    package func naming(_ events: [DirectoryEvent], after predecessor: NodeID) -> [DirectoryEvent] {
+        guard let old = member(predecessor), old.status != .removed || members.named(old.name) == nil,
+            events.count == 1, case .memberJoined(let node, _, let address, let file, let start, let process) = events[0]
+        else { return events }
+        return [
+            .memberJoined(
+                node: node, name: old.name, address: address, file: file, startCounter: start, process: process)
+        ]
     }
 
     func started(_ node: NodeID, _ arrival: Arrival) throws(DirectoryRefusal) -> [DirectoryEvent] {

@@ -2,6 +2,7 @@ internal import Foundation
 internal import HoldfastClient
 public import HoldfastEngine
 package import HoldfastEntities
+package import HoldfastPrimitives
 public import Logging
 public import Tracing
 
@@ -48,6 +49,8 @@ public struct NodeConfiguration: Sendable {
     public var tracer = bootstrappedTracer()
     /// Archives the cluster until it is cancelled. The archive's module sets it, as it builds on this one.
     package var archiver: (@Sendable (Node) async -> Void)?
+    /// The member whose name this node gets when it joins, because it replaces that member.
+    package var predecessor: NodeID?
 
     /// A node with this folder and default settings.
     public init(dataDirectory: String) {

@@ -24,7 +24,7 @@ public struct NodeReplacement: Hashable, Sendable {
     public var node: UInt32
     /// Where the old files are now. Delete them once the new node works.
     public var setAside: String
-    /// The name that the cluster chose for the new node.
+    /// The name of the new node.
     package var newName = ""
     /// The shards that were pinned to the old node, and are pinned to the new one; nil if an older coordinator did not
     /// tell.
@@ -34,7 +34,7 @@ public struct NodeReplacement: Hashable, Sendable {
     ///
     /// Nothing is changed unless the peers can do without the old node: of each of its shards a majority must be up
     /// without it. On return the new node has stopped, and is started as the old one was. It has the old one's pinned
-    /// shards, but another number and name.
+    /// shards and the name that it was given, but another number.
     /// - Parameters:
     ///   - configuration: with which the node is started, and at least one seed. The node must not run.
     ///   - old: the old node's number or name, if its journal is unreadable.
@@ -59,8 +59,6 @@ public struct NodeReplacement: Hashable, Sendable {
         _ setAside: (String) -> Void, _ progress: OperationProgress
     ) async throws -> NodeReplacement {
         var configuration = configuration
-        // The name is in use until the old node is removed; until then the cluster chooses one.
-        configuration.name = ""
         let (aside, member, status) =
             if let resumed = try await resume(configuration, old) {
                 resumed
@@ -68,6 +66,13 @@ public struct NodeReplacement: Hashable, Sendable {
                 try await begin(configuration, old)
             }
         setAside(aside.location)
+        let name = configuration.name
+        // A name with the old node's number would mislead, unless the operator has chosen it.
+        if name == member.name || (name.isEmpty && member.name != "node-\(member.id)") {
+            configuration.predecessor = member.id
+        }
+        // A join under a name that is in use would be refused.
+        if status.members.contains(where: { $0.name == name && $0.status != .removed }) { configuration.name = "" }
         let node: Node
         do {
             node = try await Node.start(configuration, kinds: kinds)
@@ -358,7 +363,7 @@ extension ClusterMap {
     package func node(_ text: String) throws(OperationFailure) -> Member {
         let number = UInt32(text).map(NodeID.init(_:))
         if let found = members.first(where: { $0.id == number }) { return found }
-        if let found = members.first(where: { $0.name == text && $0.status != .removed }) { return found }
+        if let found = members.named(text) { return found }
         throw .noSuchThing("there is no node “\(text)” in this cluster; `holdfast cluster members` lists them")
     }
 

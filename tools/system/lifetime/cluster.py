@@ -16,12 +16,25 @@ from typing import Any
 
 from .gateway import Gateway
 from .plan import Settings
-from .processes import Interruption, Ports, Result, Service, execute
+from .processes import Interruption, Ports, Result, Service, execute, in_background
 from .verdict import Judge
 
 NODES_MAX = 7
 # Exit codes.
 USAGE, REFUSED, UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED = 64, 65, 69, 74, 75, 76
+# An impatient operator starts these twice. The model needs no receipt of the second one.
+REPEATABLE = {
+    "archive stop",
+    "cluster finalize",
+    "cluster move",
+    "cluster remove",
+    "effects pause",
+    "effects resume",
+    "entity rebuild",
+    "kinds activate",
+    "outbox retry",
+    "timers release",
+}
 
 
 def query(database: str, statement: str, *arguments: object) -> list[Any]:
@@ -183,13 +196,20 @@ class Cluster:
 
     def operate(self, command: str, *words: object, is_done: Callable[[], object] = lambda: False) -> Result:
         """Repeats a command to the cluster until it succeeds, or `is_done` finds that an earlier attempt has."""
-        return self._repeat(lambda: self.attempt(command, *words, *self.connection(), "--json"), is_done)
+        is_doubled = self.settings.is_impatient and command in REPEATABLE
+        twins = [in_background(lambda: self.run(command, *words, *self.connection()))] if is_doubled else []
+        result = self._repeat(lambda: self.attempt(command, *words, *self.connection(), "--json"), is_done, is_doubled)
+        for twin in twins:
+            twin.join()
+        return result
 
     def operate_on_files(self, command: str, *words: object, is_done: Callable[[], object] = lambda: False) -> Result:
         return self._repeat(lambda: self.attempt(command, *words), is_done)
 
-    def _repeat(self, attempt: Callable[[], Result], is_done: Callable[[], object] = lambda: False) -> Result:
-        limit, may_have_happened = time.monotonic() + self.judge.patience, False
+    def _repeat(
+        self, attempt: Callable[[], Result], is_done: Callable[[], object] = lambda: False, has_twin: bool = False
+    ) -> Result:
+        limit, may_have_happened = time.monotonic() + self.judge.patience, has_twin
         while True:
             result = attempt()
             is_temporary = result.code in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL)

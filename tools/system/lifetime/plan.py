@@ -9,6 +9,7 @@ from typing import Self
 
 WORKERS = ("alone", "crew", "piped", "shared", "web")
 KEY_WINDOWS = {"1s": 1, "10m": 600, "1h": 3_600, "35d": 35 * 86_400}
+MANY_SHARDS = 32
 
 
 @dataclass(frozen=True)
@@ -40,6 +41,8 @@ class Settings:
     is_archive_pruned: bool = False
     # Whether the journals index, slice and copy as they otherwise do only at large sizes.
     has_small_steps: bool = False
+    # Whether the operator repeats commands without waiting for the first.
+    is_impatient: bool = False
 
     @classmethod
     def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
@@ -152,6 +155,11 @@ class Plan:
         dice = random.Random(f"chores {seed}")
         chores = [draw(repertoire.chores, 1)[0] if dice.random() < 0.5 else None for _ in steps]
         steps = [dataclasses.replace(step, chore=chore) for step, chore in zip(steps, chores, strict=True)]
+        dice = random.Random(f"sizes {seed}")
+        shards = MANY_SHARDS if dice.random() < 0.2 else settings.shards
+        settings = dataclasses.replace(settings, shards=shards, is_impatient=dice.random() < 0.5)
+        if dice.random() < 0.4:
+            steps.append(step("run_on_a_small_disk"))
         return cls(seed, settings, steps)
 
     def to_json(self) -> str:

@@ -1,8 +1,10 @@
 """Starts programs and threads, and writes what it does to the transcript."""
 
+import functools
 import json
 import os
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -130,6 +132,19 @@ def shell(judge: Judge, command: str) -> None:
     """Files are changed by other processes, because closing a database here would drop SQLite's locks on it."""
     judge.note(command)
     subprocess.run(command, shell=True, check=True)
+
+
+@functools.cache
+def own_mounts() -> list[str]:
+    """The words that run a program with mounts of its own; none if this system does not allow that."""
+    words = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
+    works = shutil.which("unshare") and subprocess.run([*words, "true"], capture_output=True).returncode == 0
+    return words if works else []
+
+
+def may_mount() -> bool:
+    """Whether the runner has started this life with `own_mounts`."""
+    return "LIFE_HAS_OWN_MOUNTS" in os.environ
 
 
 def in_background(work: Callable[[], object]) -> threading.Thread:

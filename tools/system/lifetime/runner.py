@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .plan import Plan
+from .processes import own_mounts
 from .verdict import CLAIMS, Breach, Verdict
 
 _CUSTOMER_LINES_MAX = 25
@@ -56,7 +57,7 @@ class Run:
 class Runner:
     def __init__(self, programs: Path, earlier: Path | None, patience: float, ignoring: Sequence[str]) -> None:
         self._links = {"bin": programs, **({"earlier": earlier} if earlier else {})}
-        self._words = [sys.executable, "-B", "-m", "lifetime.living", str(patience), *ignoring]
+        self._words = [*own_mounts(), sys.executable, "-B", "-m", "lifetime.living", str(patience), *ignoring]
         self._lives: set[subprocess.Popen[bytes]] = set()
         self._is_interrupted = False
 
@@ -67,6 +68,7 @@ class Runner:
             (folder / name).symlink_to(target.resolve())
         variables = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
         variables["PYTHONPATH"] = str(Path(__file__).parent.parent)
+        variables |= {"LIFE_HAS_OWN_MOUNTS": "1"} if own_mounts() else {}
         began = time.monotonic()
         with subprocess.Popen(
             self._words, cwd=folder, env=variables, stdin=subprocess.PIPE, start_new_session=True

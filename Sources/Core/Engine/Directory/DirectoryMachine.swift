@@ -113,7 +113,7 @@ extension Engine {
         case .recovery(let step): dispatch(pending, step)
         case .change(let change):
             guard let replica = coordinatingReplica(for: pending) else { return }
-            decide(change.command, request: change.request, pending, replica)
+            decide(change.command, request: change.request, predecessor: change.predecessor, pending, replica)
         case .operatorLog(let request):
             if let replica = coordinatingReplica(for: pending) { answer(request, pending, replica) }
         case .archive(let request):
@@ -141,13 +141,17 @@ extension Engine {
 
     /// Proposes a change of the directory; the caller gets the map as it is then.
     /// - Parameter pending: nil for the coordinator's own plans.
-    func decide(_ command: DirectoryCommand, request id: UniqueID? = nil, _ pending: OpenRequest?, _ replica: Replica) {
+    func decide(
+        _ command: DirectoryCommand, request id: UniqueID? = nil, predecessor: NodeID? = nil, _ pending: OpenRequest?,
+        _ replica: Replica
+    ) {
         let request = replica.directory!.newest.formatFloor >= FormatVersion.fourth ? id?.description : nil
         if let request, replica.directory!.newest.requests.contains(request) { return record([], pending, replica) }
         do throws(DirectoryRefusal) {
             try checkReaders(of: command, replica.directory!.newest)
             let newest = replica.directory!.newest
             var events = try newest.decide(command) { kind, peer in runs(kind, on: peer) }
+            if let predecessor { events = newest.naming(events, after: predecessor) }
             if case .found = command, !events.isEmpty, settings.formats.upperBound > newest.formatFloor {
                 events.append(.formatFinalized(floor: settings.formats.upperBound))
             }

@@ -1,7 +1,6 @@
 internal import HoldfastDirectory
 internal import HoldfastEngine
 internal import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastJournal
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -120,7 +119,9 @@ struct Joiner: Sendable {
         let command = DirectoryCommand.join(
             file: identity.file, name: configuration.name, address: address, startCounter: identity.starts.count,
             process: identity.starts.process)
-        return .cluster(.directory(try JSON.encode(command)))
+        var change = DirectoryChange(command, request: .random())
+        change.predecessor = configuration.predecessor
+        return DirectoryRequest.change(change).request
     }
 
     // MARK: Founding

@@ -125,6 +125,7 @@ struct NodeRepair: AsyncParsableCommand {
                 StandardOutput.flush()
             },
             bar.show)
+        let hasItsName = configuration.name.isEmpty || configuration.name == done.newName
         let pins =
             done.pinned.map { $0.isEmpty ? "" : " It has the pinned shards: \($0.joined(separator: ", "))." }
             ?? " Shards that were pinned to the old node must be pinned again."
@@ -132,7 +133,7 @@ struct NodeRepair: AsyncParsableCommand {
             Replaced(replaced: done.replaced, node: done.node, name: done.newName, setAside: done.setAside),
             text:
                 "node \(done.node) has replaced node \(done.replaced) (\(done.name)) and has all its replicas",
-            "It is named \(done.newName); --name does not change that." + pins,
+            "It is named \(done.newName)\(hasItsName ? "" : "; --name does not change that")." + pins,
             "Start it as before. Once it works, \(done.setAside) may be deleted.")
     }
 

@@ -30,6 +30,7 @@ OPERATIONS: dict[Operation, int] = {
     files.put_back_a_copy: 2,
     files.start_a_copy: 2,
     files.compact: 3,
+    files.run_on_a_small_disk: 0,
     programs.roll_out: 5,
     programs.upgrade_holdfast: 0,
     entities.wait: 8,
@@ -42,8 +43,9 @@ OPERATIONS: dict[Operation, int] = {
     entities.park_and_drop_effects: 2,
 }
 
-# These may not meet trouble: a copy of a folder is only recognized while the original's peers can see both.
-UNTROUBLED: set[Operation] = {files.put_back_a_copy, files.start_a_copy}
+# These may not meet trouble: a copy of a folder is only recognized while the original's peers can see both, and a
+# node must recover from a full disk without the help of a crash.
+UNTROUBLED: set[Operation] = {files.put_back_a_copy, files.start_a_copy, files.run_on_a_small_disk}
 
 # These stop no node, and move and pause no shard.
 CALM: set[Operation] = {

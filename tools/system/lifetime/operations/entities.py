@@ -26,9 +26,11 @@ def erase(life: Life) -> None:
         "entity send", *account, "deposit", json.dumps(deposit.body), "--request-id", deposit.key
     )
     life.customers.conclude(deposit, Answer(200, answer.json))
-    sent = time.monotonic()
-    erased = life.cluster.operate("entity erase", *account, "--yes", "--wait")
-    life.customers.note_erasure(account, erased.json, sent)
+    # An impatient operator erases again while the nodes still overwrite the entity.
+    for wait in [[], ["--wait"]] if life.settings.is_impatient else [["--wait"]]:
+        sent = time.monotonic()
+        erased = life.cluster.operate("entity erase", *account, "--yes", *wait)
+        life.customers.note_erasure(account, erased.json, sent)
     life.cluster.operate("entity erasure", *account, "--wait")
     claims.nothing_is_left_of(life, account)
 

@@ -1,13 +1,18 @@
 """What people do to a node's files. The node must refuse them with a reason, or have everything that it answered."""
 
+import contextlib
+import json
+import shutil
 import signal
+import sqlite3
 import time
+from pathlib import Path
 
 from .. import claims
 from ..audit import audit, await_copies
 from ..cluster import DAMAGED, Node
 from ..life import Life
-from ..processes import shell
+from ..processes import may_mount, shell
 from .members import grow_to, repair
 
 
@@ -90,3 +95,41 @@ def compact(life: Life) -> None:
         life.cluster.operate_on_files("journal compact", "--data", node.folder)
         life.cluster.start(node)
         life.cluster.await_ready(node)
+
+
+def run_on_a_small_disk(life: Life) -> None:
+    """Another program takes most of the space, while a reader holds the WAL. Afterwards the node recovers by itself."""
+    if not (may_mount() and life.cluster.is_upgraded):
+        life.judge.note("# Left out: the node is not upgraded, or this system has no mount namespaces.")
+        return
+    cluster, node = life.cluster, life.dice.choice(life.cluster.nodes)
+    folder = node.folder
+    # Below the reserve of 64 MiB, just above it, and low.
+    left = life.dice.choice([56, 68, 100]) << 20
+
+    def problems() -> set[str]:
+        status = json.dumps(cluster.status())
+        return {code for code in ("disk-full", "wal-held", "maintenance-behind") if f'"{code}"' in status}
+
+    def restart(between: str) -> None:
+        cluster.stop(node)
+        shell(life.judge, between)
+        cluster.start(node)
+        cluster.await_ready(node)
+
+    with node.lock:
+        size = sum(file.stat().st_blocks * 512 for file in Path(folder).glob("journal.db*")) + (512 << 20)
+        mount = f"mount -t tmpfs -o size={size} small {folder}"
+        restart(f"mv {folder} spacious && mkdir {folder} && {mount} && cp -a spacious/. {folder} && rm -r spacious")
+        with contextlib.closing(sqlite3.connect(f"file:{node.journal}?mode=ro", uri=True, timeout=30)) as reader:
+            life.judge.note(f"(echo 'BEGIN; SELECT count(*) FROM events;'; sleep 4) | sqlite3 {node.journal} &")
+            reader.execute("BEGIN")
+            reader.execute("SELECT count(*) FROM journal").fetchall()
+            time.sleep(1)
+            shell(life.judge, f"fallocate -l {shutil.disk_usage(folder).free - left} {folder}/filler")
+            time.sleep(3)
+        time.sleep(2)
+        shell(life.judge, f"rm {folder}/filler")
+        audit(life)
+        life.judge.eventually("sizes", lambda: f"there is space again, and still {problems()}" if problems() else None)
+        restart(f"cp -a {folder} spacious && umount --lazy {folder} && rmdir {folder} && mv spacious {folder}")

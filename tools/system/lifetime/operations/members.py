@@ -119,7 +119,7 @@ def repair(life: Life, node: Node) -> None:
     life.cluster.await_ready(node)
     text = said.output + said.errors
     is_interrupted = life.cluster.commands_killed > killed
-    if "--name" in text or is_interrupted:
+    if is_interrupted or (node.is_named and not life.cluster.is_upgraded and "--name" in text):
         node.is_named = False
     if "must be pinned again" in text or is_interrupted:
         _forget_pins(life, node)
