@@ -24,7 +24,8 @@ import Testing
             #expect(Set(step.victims).count == step.victims.count)
             #expect(step.victims.allSatisfy((0..<nodes).contains))
             switch step.fault {
-            case .killall, .delay: #expect(step.victims.count == nodes)
+            case .killall, .delay, .answers: #expect(step.victims.count == nodes)
+            case .workload: #expect(step.victims.isEmpty && !step.strikesOwner)
             case .full: #expect(step.victims.count == nodes || step.victims.count == 1)
             case .clock, .upgrade: #expect((1...nodes).contains(step.victims.count))
             default: #expect(step.victims.count <= (nodes - 1) / 2)

@@ -116,7 +116,8 @@ extension DirectoryState {
     /// The events of a `join`, with the name of the member that the new node replaces, unless a third has that by now.
     package func naming(_ events: [DirectoryEvent], after predecessor: NodeID) -> [DirectoryEvent] {
         guard let old = member(predecessor), old.status != .removed || members.named(old.name) == nil,
-            events.count == 1, case .memberJoined(let node, _, let address, let file, let start, let process) = events[0]
+            events.count == 1,
+            case .memberJoined(let node, _, let address, let file, let start, let process) = events[0]
         else { return events }
         return [
             .memberJoined(

@@ -32,6 +32,11 @@ package struct CrashTestSettings: Sendable {
     /// then the cluster is finalized. Nil for a single program.
     package var earlierProgram: String?
 
+    /// The user's own commands; nil for a load in this process.
+    package var workload: WorkloadSettings?
+    /// Settings of the nodes, as variables.
+    package var nodeEnvironment: [String: String] = [:]
+
     /// How long a node may take from its start to `ready`, and the callers to their last answers.
     let timeout = Duration.seconds(60)
 
@@ -45,22 +50,30 @@ package struct CrashTestSettings: Sendable {
     var downMax: Int { max(1, (nodes - 1) / 2) }
 }
 
-/// What the callers of a crash test do, and how their answers are checked: counters, or an application's entities.
+/// What the callers of a crash test do, and how their answers are checked: counters, an application's entities, or the
+/// user's own workload.
 package protocol CrashLoad {
     /// The kinds that the nodes must run.
     var kinds: [String] { get }
+    /// Whether the checks wait until messages, effects and short timers are done.
+    var waitsForWork: Bool { get }
     /// Runs all callers until `test.isEnding`.
     mutating func runCallers(in test: CrashTest) async
     /// Reads every entity, once the cluster has recovered.
     mutating func readAll(in test: CrashTest) async
     /// Compares the journals in the nodes' folders with what callers saw.
-    mutating func check(_ folders: [String], in test: CrashTest, _ report: inout CrashTestReport) throws
+    mutating func check(_ folders: [String], in test: CrashTest, _ report: inout CrashTestReport) async throws
+}
+
+extension CrashLoad {
+    package var waitsForWork: Bool { true }
 }
 
 /// A crash test: starts real nodes, loads them, causes faults, waits until they have recovered, and checks everything.
 package final class CrashTest: Sendable {
     package let settings: CrashTestSettings
     let fleet: Fleet
+    let workload: ShellWorkload?
     /// The cluster before the first fault.
     let map: ClusterMap
     let progress: @Sendable (String) -> Void
@@ -126,6 +139,7 @@ package final class CrashTest: Sendable {
         }
         self.settings = settings
         self.fleet = fleet
+        workload = settings.workload.map { ShellWorkload($0, fleet: fleet, folder: settings.folder) }
         self.map = map
         self.progress = progress
         self.clients = clients
@@ -140,17 +154,17 @@ package final class CrashTest: Sendable {
 
         progress("waiting for the cluster to recover")
         await waitForRecovery()
-        await waitForWork()
+        if load.waitsForWork { await waitForWork() }
         await load.readAll(in: self)
         let folders = await fleet.folders
         await waitForCommits(in: folders)
         for client in clients { await client.close() }
 
         progress("checking answers and journals")
-        do { try load.check(folders, in: self, &report) } catch { fail("\(error)") }
+        do { try await load.check(folders, in: self, &report) } catch { fail("\(error)") }
         await stopNodes()
         (report.findings, report.findingsCount) = findings.withLock { ($0.texts, $0.count) }
-        report.passed = report.findingsCount == 0
+        report.conclude()
         return report
     }
 
@@ -162,7 +176,9 @@ package final class CrashTest: Sendable {
     // MARK: For callers and checks
 
     /// Nanoseconds since the test began.
-    package var now: Int64 { (ContinuousClock.now - start).nanoseconds }
+    package var now: Int64 { time(of: .now) }
+
+    func time(of instant: ContinuousClock.Instant) -> Int64 { (instant - start).nanoseconds }
 
     /// Whether faults are over, so that callers begin nothing new.
     package var isEnding: Bool { faultsEnded.load(ordering: .relaxed) != .max }

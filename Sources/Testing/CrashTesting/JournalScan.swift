@@ -59,6 +59,18 @@ struct JournalScan {
         return last
     }
 
+    /// The row of the newest command of any shard; 0 if there is none.
+    func lastCommandPosition() throws(ChildError) -> Int64 {
+        var position: Int64 = 0
+        try file.run(
+            """
+            SELECT position FROM journal WHERE entity <> '' AND replica IN (SELECT replica FROM groups WHERE kind <> '')
+            ORDER BY position DESC LIMIT 1
+            """
+        ) { position = $0.integer(0) }
+        return position
+    }
+
     /// How many events of counters the `events` view shows.
     func eventsInView() throws(ChildError) -> Int64 {
         var count: Int64 = 0
@@ -77,6 +89,8 @@ struct JournalScan {
             groupOfReplica[group.replica] = group
             result.logs[group.group] = ReplicaLog(group: group)
         }
+        var trimmedBefore: [Int64: Int64] = [:]
+        try file.run("SELECT replica, before_index FROM discards") { trimmedBefore[$0.integer(0)] = $0.integer(1) }
         try file.run(
             """
             SELECT replica, log_index, type, term, entity, first_revision, events, request_key, session_client,
@@ -87,6 +101,8 @@ struct JournalScan {
         ) { row in
             // Rows of a replica that was given up belong to no log.
             guard let group = groupOfReplica[row.integer(0)] else { return }
+            // Nor do trimmed ones that wait to be deleted.
+            guard row.integer(1) >= min(trimmedBefore[group.replica] ?? 0, group.first) else { return }
             // Comes first, as reading a column may convert its type.
             let digest = (1...20).reduce(UInt64(0)) { row.digest($1, $0) }
             let (index, expected) = (row.integer(1), group.first + Int64(result.logs[group.group]!.digests.count))
@@ -94,6 +110,8 @@ struct JournalScan {
                 return result.findings.add("\(node): \(group.shard) has entry \(index) where \(expected) should be")
             }
             result.logs[group.group]!.digests.append(digest)
+            result.logs[group.group]!.terms.append(row.unsigned(3))
+            if row.integer(2) == Self.recordType, row.isNull(14) { result.hasBlankEntries = true }
             guard row.integer(2) == Self.recordType, !row.bytes(4).isEmpty, index <= group.commit else { return }
             body(Row(group: group, index: index, term: row.unsigned(3), record: Self.record(in: row)))
         }
@@ -131,6 +149,8 @@ struct NodeLogs {
     let node: String
     /// By group.
     var logs: [UInt32: ReplicaLog] = [:]
+    /// Whether an erasure has overwritten some.
+    var hasBlankEntries = false
     var findings = Findings()
 }
 
@@ -173,6 +193,12 @@ struct ReplicaLog: Sendable {
     var group: JournalScan.Group
     /// For each entry from `group.first` on, committed or not: a hash of the columns that replicas have in common.
     var digests: [UInt64] = []
+    var terms: [UInt64] = []
+
+    func term(at index: Int64) -> UInt64? {
+        let position = Int(index - group.first)
+        return terms.indices.contains(position) ? terms[position] : nil
+    }
 
     func digest(at index: Int64) -> UInt64? {
         let position = Int(index - group.first)

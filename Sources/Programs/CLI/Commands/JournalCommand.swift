@@ -126,14 +126,19 @@ struct JournalEvents: ShowingCommand {
         if positions, let entity { return try list(Self.names(entity).compactMap(\.id), reader) }
         // An id may contain a slash, so the argument can be an id or a kind and an id. Shows both.
         let names = entity.map(Self.names) ?? [(kind: nil, id: nil)]
+        var hasEvents = false
         for (kind, id) in names {
             try reader.forEachEvent(entity: id) { event in
                 guard kind == nil || kind == event.kind else { return true }
                 // Hides the directory's events if an entity was named.
                 if entity != nil, event.shard == "directory" { return true }
                 output.show(EventDocument(event))
+                hasEvents = true
                 return true
             }
+        }
+        if let entity, !hasEvents, !output.json {
+            StandardError.line("this journal has no event of “\(Printable.text(entity))”")
         }
     }
 

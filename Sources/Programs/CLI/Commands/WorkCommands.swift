@@ -88,7 +88,15 @@ struct OutboxRetry: AsyncParsableCommand {
 
     func run() async throws {
         if let id { return try await settle(id, isDropped: false, cluster, output) }
-        let count = try await cluster.act { try await $0.retryWork(ofKind: kind, handler: handler) }
+        let count = try await cluster.act { acting in
+            let count = try await acting.retryWork(ofKind: kind, handler: handler)
+            if count == 0, let handler, let known = try? await acting.cluster.handlers(timeout: acting.timeout),
+                !known.contains(where: { $0.name == handler })
+            {
+                StandardError.line("there is no handler “\(Printable.text(handler))”; `effects list` shows them")
+            }
+            return count
+        }
         output.show(["retried": count], text: "tried again: \(count)")
     }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import HoldfastCrashTesting
 import HoldfastOperations
+import HoldfastPrimitives
 import HoldfastProcesses
 
 struct CrashTestCommand: AsyncParsableCommand {
@@ -16,7 +17,11 @@ struct CrashTestCommand: AsyncParsableCommand {
             replica's journal exactly once, that balances are the sums of the events, and that the journals are equal. \
             If a check fails, it keeps all files and prints the seed and the folder.
 
-            Faults (`all` is all but netns and upgrade):
+            With --run, your own command makes the load, and --check judges the result. Both get the nodes' addresses \
+            in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, separated by commas. The exit code is 1 if either of them \
+            or the journals fail, or if no command or no fault happened.
+
+            Faults (`all` is all but netns, upgrade, answers and workload):
               kill       kill -9 of up to a minority
               killall    kill -9 of all nodes at once
               pause      SIGSTOP
@@ -36,6 +41,8 @@ struct CrashTestCommand: AsyncParsableCommand {
               trap       an entity's code traps
               loop       an entity's code never returns
               upgrade    nodes switch between --earlier and this program
+              answers    HTTP answers to commands are dropped after their commit
+              workload   kill -9 of the command of --run, which starts again
             """)
 
     @Option(number: "How many nodes. Default: 3.", in: 1...9)
@@ -44,8 +51,41 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Option(help: "How long faults go on.")
     var seconds = Seconds(30)
 
-    @Option(help: ArgumentHelp("Which faults.", valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
-    var faults: [Fault] = [.kill, .killall]
+    @Option(
+        name: .customLong("faults"),
+        help: ArgumentHelp(
+            "Which faults. Default: kill,killall, and with --run also pause,answers.",
+            valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
+    var chosenFaults: [Fault]?
+
+    private var faults: [Fault] { chosenFaults ?? [.kill, .killall] + (command == nil ? [] : [.pause, .answers]) }
+
+    @Option(
+        name: .customLong("run"),
+        help: ArgumentHelp(
+            "A shell command that uses the cluster, in place of the built-in callers.", valueName: "command"))
+    var command: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "With --run: a shell command that must exit with 0 once the cluster is healed. It has 60 seconds.",
+            valueName: "command"))
+    var check: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "With --run: how long the command may go on after the faults, before it gets SIGTERM. Above 60, also the time of --check. Default: 10.",
+            valueName: "seconds"))
+    var grace: Seconds?
+
+    @Option(
+        name: .customLong("setting"),
+        help: ArgumentHelp(
+            "With --run: a setting of all nodes, as in shards=3. May be given several times.", valueName: "key=value"))
+    var nodeSettings: [String] = []
+
+    @Option(help: ArgumentHelp("Write the run as an HTML page, with a timeline.", valueName: "file"))
+    var report: String?
 
     @Option(number: "Decides which faults come when, and to whom. Default: a new one for each run.")
     var seed: UInt64?
@@ -56,10 +96,10 @@ struct CrashTestCommand: AsyncParsableCommand {
     var pace: Int64 = 1
 
     @Option(number: "Concurrent callers. Default: 24.", in: 1...10_000)
-    var callers = 24
+    var callers: Int?
 
     @Option(number: "Counters. Default: 200.", in: 1...1_000_000)
-    var entities = 200
+    var entities: Int?
 
     @Option(
         help: ArgumentHelp(
@@ -76,17 +116,68 @@ struct CrashTestCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     static func parseFaults(_ text: String) throws -> [Fault] {
-        if text == "all" { return Fault.allCases.filter { $0 != .netns && $0 != .upgrade } }
-        return try text.split(separator: ",").map { name in
+        try text.split(separator: ",").flatMap { name -> [Fault] in
+            if name == "all" { return Fault.allCases.filter { ![.netns, .upgrade, .answers, .workload].contains($0) } }
             guard let fault = Fault(rawValue: String(name)) else {
                 let known = Fault.allCases.map(\.rawValue).joined(separator: ", ")
                 throw ValidationError("there is no fault “\(name)”; there are \(known).")
             }
-            return fault
+            return [fault]
         }
     }
 
+    /// The settings that the test chooses for each node.
+    private static let ownSettings: Set = [
+        "data", "listen", "advertise", "http", "seeds", "found", "heal", "name", "tls-ca", "tls-certificate", "tls-key",
+    ]
+
+    /// `--setting`, as variables of the nodes.
+    private func nodeEnvironment() throws(ValidationError) -> [String: String] {
+        var variables: [String: String] = [:]
+        for text in nodeSettings {
+            let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
+            guard parts.count == 2 else { throw ValidationError("--setting: write KEY=VALUE, not “\(text)”.") }
+            guard let setting = Setting.all.first(where: { $0.key == parts[0] }) else {
+                let guess = NearestName.of(parts[0], among: Setting.all.map(\.key)).map { "did you mean \($0)?" }
+                throw ValidationError(
+                    "--setting: there is no setting “\(parts[0])”; \(guess ?? "`holdfast node --help` lists them.")")
+            }
+            guard !Self.ownSettings.contains(setting.key) else {
+                throw ValidationError("--setting: the test chooses \(setting.key) itself; leave it out.")
+            }
+            guard variables.updateValue(parts[1], forKey: setting.variable) == nil else {
+                throw ValidationError("--setting: \(setting.key) is given twice.")
+            }
+        }
+        return variables
+    }
+
+    private func validateWorkload() throws {
+        for (option, text) in [("--run", command), ("--check", check)] where text?.allSatisfy(\.isWhitespace) == true {
+            throw ValidationError("\(option) needs a command, and got an empty text.")
+        }
+        guard command != nil else {
+            let given = [
+                ("--check", check != nil), ("--grace", grace != nil), ("--setting", !nodeSettings.isEmpty),
+                ("the fault workload", faults.contains(.workload)),
+            ]
+            if let first = given.first(where: \.1) { throw ValidationError("\(first.0) needs --run.") }
+            return
+        }
+        guard callers == nil, entities == nil else {
+            throw ValidationError("--callers and --entities are for the built-in callers, which --run replaces.")
+        }
+        _ = try nodeEnvironment()
+    }
+
     func validate() throws {
+        try validateWorkload()
+        guard !faults.contains(.netns) || (command == nil && !faults.contains(.answers)) else {
+            throw ValidationError("with netns the nodes serve no HTTP, which --run and answers need; use cut instead.")
+        }
+        guard command != nil || !faults.contains(.answers) || callers ?? 4 >= 4 else {
+            throw ValidationError("answers needs --callers 4 or more, as every fourth caller uses HTTP.")
+        }
         guard !faults.contains(.netns) || !faults.contains(where: \.needsRelay) else {
             throw ValidationError(
                 "netns needs nodes that reach each other without the relay that cut and delay need; run them one after the other."
@@ -109,6 +200,8 @@ struct CrashTestCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        // Nobody should wait for the run to learn that its page cannot be written. And an old one must not pass for it.
+        if let report { try write("", to: report) }
         // An interrupted run has no result, so its journals are deleted.
         let temporary =
             folder == nil
@@ -125,28 +218,50 @@ struct CrashTestCommand: AsyncParsableCommand {
         settings.earlierProgram = earlier.map { $0.contains("/") ? $0 : "./" + $0 }
         if earlier != nil, !faults.contains(.upgrade) { settings.faults.append(.upgrade) }
         settings.pace = pace
-        settings.callers = callers
-        settings.entities = entities
-        settings.httpCallers = min(settings.httpCallers, callers / 4)
+        settings.callers = callers ?? settings.callers
+        settings.entities = entities ?? settings.entities
+        settings.httpCallers = min(settings.httpCallers, settings.callers / 4)
+        settings.nodeEnvironment = try nodeEnvironment()
+        if let command {
+            var workload = WorkloadSettings(command: command)
+            workload.check = check
+            workload.grace = grace?.duration ?? workload.grace
+            settings.workload = workload
+        }
         try DurableFile.makeFolder(path, otherwise: "Name another one with --folder.")
-        var load = CounterLoad()
-        var report: CrashTestReport
+        var (counters, workload) = (CounterLoad(), ShellLoad())
+        var result: CrashTestReport
         do {
-            report = try await CrashTest.run(&load, settings: settings) { StandardError.line($0) }
+            let progress: @Sendable (String) -> Void = { StandardError.line($0) }
+            result =
+                command == nil
+                ? try await CrashTest.run(&counters, settings: settings, progress: progress)
+                : try await CrashTest.run(&workload, settings: settings, progress: progress)
         } catch {
             throw CommandFailure(
                 .unavailable, "crash-test", "the crash test could not be set up: \(error)\nIts folder: \(path)")
         }
-        if report.passed, folder == nil {
+        if result.passed, folder == nil {
             try? FileManager.default.removeItem(atPath: path)
         } else {
-            load.writeHistory(in: path)
-            report.folder = path
+            if command == nil { counters.writeHistory(in: path) }
+            result.folder = path
         }
-        output.show(report, lines: report.lines)
-        guard report.passed else {
-            throw CommandFailure(
-                .journal, "crash-test-failed", "the proof failed; seed \(settings.seed), everything is in \(path)")
+        output.show(result, lines: result.lines)
+        if let report { try write(ReportPage(result).html, to: report) }
+        guard !result.passed else { return }
+        let details = "seed \(settings.seed), everything is in \(path)"
+        guard command != nil else {
+            throw CommandFailure(.journal, "crash-test-failed", "the proof failed; \(details)")
         }
+        let parts = (result.failed ?? ["journals"]).joined(separator: ", ")
+        throw CommandFailure(.findings, "workload-failed", "failed: \(parts); \(details)")
+    }
+
+    private func write(_ page: String, to path: String) throws(OperationFailure) {
+        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+        guard file >= 0 else { throw DurableFile.failed(path) }
+        defer { close(file) }
+        guard writeAll(Array(page.utf8), to: file) else { throw DurableFile.failed(path) }
     }
 }

@@ -27,10 +27,12 @@ final class Nemesis {
     /// Returns a report of the faults. Ends early if a node does not return, or ended on its own.
     func run() async -> CrashTestReport {
         let begin = test.now
+        report.timeline.begin = begin
         report.notes = [Fault.full, .netns].filter(settings.faults.contains).compactMap(skipNote)
         do { try await followPlan(from: begin) } catch { test.fail("\(error)") }
         report.seconds = Double(test.now - begin) / 1e9
         for record in report.records { report.faults[record.fault.rawValue, default: 0] += 1 }
+        report.answersDropped = fleet.proxy?.answersDropped
         report.killedAgain = report.records.count(where: \.wasKilledAgain)
         report.startMilliseconds = Spread(nanoseconds: report.records.flatMap { $0.startTimes.map(\.nanoseconds) })
         return report
@@ -50,13 +52,19 @@ final class Nemesis {
         var plan = NemesisPlan(settings)
         var generator = RandomGenerator(seed: ~settings.seed)
         var isFinalized = settings.earlierProgram == nil
+        try await test.workload?.start()
         while true {
             var step = plan.next()
+            await test.workload?.waitUntilActive(within: settings.duration - .nanoseconds(test.now - begin))
             try await Task.sleep(for: .milliseconds(step.calm))
             try await fleet.checkAlive()
             if !isFinalized, test.now - begin > settings.duration.nanoseconds / 3 * 2 {
                 try await finishUpgrade()
                 isFinalized = true
+            }
+            if await test.workload?.hasEnded == true {
+                if !isFinalized { try await finishUpgrade() }
+                return
             }
             guard test.now - begin < settings.duration.nanoseconds else { return }
             guard skipNote(step.fault) == nil, step.fault != .upgrade || !isFinalized else { continue }
@@ -66,6 +74,8 @@ final class Nemesis {
             record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
             for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
             try await cause(step)
+            guard record.hasHappened else { continue }
+            record.endedAt = test.now
             record.restartedAt = min(record.restartedAt, test.now)
             report.records.append(record)
             test.progress(describe(record))
@@ -90,6 +100,8 @@ final class Nemesis {
         case .gone: try await removeFiles(step)
         case .trap, .loop: try await runBrokenCode(step)
         case .upgrade: try await changePrograms(step)
+        case .answers: try await dropAnswers(step)
+        case .workload: try await killWorkload(step)
         }
     }
 
@@ -127,6 +139,12 @@ final class Nemesis {
         }
         try await Task.sleep(for: .milliseconds(step.down))
         try await restart(step.victims)
+    }
+
+    private func killWorkload(_ step: PlannedFault) async throws {
+        guard let workload = test.workload, await workload.kill() else { return record.hasHappened = false }
+        try await Task.sleep(for: .milliseconds(step.down))
+        try await workload.start()
     }
 
     /// Moves the victims' wall clocks, each by its own step. They continue from there; no later fault corrects them.
@@ -168,13 +186,22 @@ final class Nemesis {
     }
 
     private func describe(_ record: FaultRecord) -> String {
-        let names = record.victims.sorted().map(nodeName).joined(separator: ", ")
+        let names = record.victims.isEmpty ? "" : " " + record.victimNames
         let again = record.wasKilledAgain ? ", one of them killed again while it started" : ""
         let start = record.startTimes.max().map { ", ready after \($0.nanoseconds / 1_000_000) ms" } ?? ""
-        return "\(record.at / 1_000_000) ms: \(record.fault.rawValue) \(names)\(again)\(start)"
+        return "\(record.at / 1_000_000) ms: \(record.fault.rawValue)\(names)\(again)\(start)"
     }
 
     // MARK: The network
+
+    private func dropAnswers(_ step: PlannedFault) async throws {
+        guard let proxy = fleet.proxy else { return }
+        let before = proxy.answersDropped
+        proxy.dropAnswers(true)
+        defer { proxy.dropAnswers(false) }
+        try await Task.sleep(for: .milliseconds(step.down))
+        record.hasHappened = proxy.answersDropped > before
+    }
 
     /// Isolates the victims: completely, in one direction, or from some of the others; with or without clients.
     private func partition(_ step: PlannedFault) async throws {

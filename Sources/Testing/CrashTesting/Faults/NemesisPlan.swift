@@ -41,6 +41,10 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     case loop
     /// Nodes are stopped and started again with the other of two programs: an earlier one and this one.
     case upgrade
+    /// HTTP answers to commands are dropped after their commit, on all nodes.
+    case answers
+    /// `kill -9` of the user's workload, and a restart.
+    case workload
 
     /// Whether the nodes reach each other through a relay for it.
     package var needsRelay: Bool { self == .cut || self == .delay }
@@ -91,13 +95,14 @@ struct NemesisPlan {
             case .terminate, .point, .flip, .old, .twice, .reader, .locker, .gone, .trap, .loop: 1
             case .clock, .upgrade: Int.random(in: 1...settings.nodes, using: &generator)
             case .full: Int.random(in: 0..<3, using: &generator) == 0 ? settings.nodes : 1
-            case .killall, .delay: settings.nodes
+            case .killall, .delay, .answers: settings.nodes
+            case .workload: 0
             }
         let victims = Array(Array(0..<settings.nodes).shuffled(using: &generator).prefix(count))
         let isKill = fault == .kill || fault == .killall
         return PlannedFault(
             calm: Int64.random(in: 200...1_500, using: &generator) / settings.pace, fault: fault, victims: victims,
-            strikesOwner: count < settings.nodes && Int.random(in: 0..<100, using: &generator) < 60,
+            strikesOwner: (1..<settings.nodes).contains(count) && Int.random(in: 0..<100, using: &generator) < 60,
             down: Int64.random(in: Self.down(fault), using: &generator), choices: generator.next(),
             killAgainAfter: isKill && Int.random(in: 0..<100, using: &generator) < 20
                 ? Int64.random(in: 0...400, using: &generator) : nil)
@@ -111,6 +116,9 @@ struct NemesisPlan {
         case .cut, .netns, .delay, .reader: 300...3_000
         case .locker: 300...3_500
         case .clock: 100...1_500
+        // Long enough to outlast a short time-out, so that a client's own retries do not hide the caller's.
+        case .answers: 1_500...3_000
+        case .workload: 0...500
         case .kill, .killall, .terminate, .point, .flip, .old, .twice, .gone, .trap, .loop, .upgrade: 0...1_200
         }
     }

@@ -14,8 +14,10 @@ actor Fleet {
     private let programs: (earlier: String?, current: String)
     /// The nodes' addresses for others.
     nonisolated let addresses: [String]
-    /// The nodes' HTTP ports on 127.0.0.1; empty without HTTP callers.
+    /// The nodes' HTTP ports for callers, on 127.0.0.1; empty without HTTP callers.
     nonisolated let httpPorts: [Int]
+    /// Listens on those ports, if the run has a workload or drops answers.
+    nonisolated let proxy: HTTPProxy?
     /// Connects the nodes, if the run has network faults.
     nonisolated let relay: Relay?
     /// The nodes' network namespaces, if the run loses packets and this user can create them.
@@ -61,14 +63,19 @@ actor Fleet {
         clocks =
             try settings.faults.contains(.clock)
             ? (1...settings.nodes).map { try SteppedClock(path: "\(settings.folder)/clock\($0)") } : []
-        let httpPorts = settings.httpCallers > 0 && network == nil ? try FreePorts.pick(settings.nodes) : []
-        self.httpPorts = httpPorts
+        let hasProxy = settings.workload != nil || settings.faults.contains(.answers)
+        let hasHTTP = hasProxy || (settings.httpCallers > 0 && network == nil)
+        let httpPorts = hasHTTP ? try FreePorts.pick(settings.nodes) : []
+        let proxyPorts = hasProxy ? try FreePorts.pick(settings.nodes) : nil
+        self.httpPorts = proxyPorts ?? httpPorts
+        proxy = try proxyPorts.map { try HTTPProxy(targets: httpPorts, ports: $0) }
         launches = ports.enumerated().map { position, port in
             let name = nodeName(position)
             let parent = disks.isEmpty ? settings.folder : disks[position].folder
             var launch = ChildNode.Launch(
                 executable: settings.earlierProgram ?? settings.executable, data: "\(parent)/\(name)", port: port,
                 seeds: position == 0 ? [] : [addresses[0]], name: name, logFile: "\(settings.folder)/\(name).log")
+            launch.environment = settings.nodeEnvironment
             if !httpPorts.isEmpty { launch.httpPort = httpPorts[position] }
             if let network { (launch.host, launch.runner) = (network.address(position), network.runner(position)) }
             launch.extraArguments =
@@ -162,6 +169,7 @@ actor Fleet {
         for case let node? in nodes { node.kill() }
         for case let node? in nodes { _ = await node.waitForExit() }
         relay?.end()
+        proxy?.end()
         await network?.remove()
     }
 

@@ -1,7 +1,7 @@
 import Foundation
 import HoldfastProcesses
 
-/// Non-blocking TCP sockets on 127.0.0.1, for the relay and HTTP callers.
+/// Non-blocking TCP sockets on 127.0.0.1, for the relay, the proxy and HTTP callers.
 enum Sockets {
     private static func make() throws(ChildError) -> Int32 {
         #if canImport(Darwin)
@@ -32,11 +32,11 @@ enum Sockets {
         }
     }
 
-    static func listen(_ port: Int) throws(ChildError) -> Int32 {
+    static func listen(_ port: Int, backlog: Int32 = 64) throws(ChildError) -> Int32 {
         let file = try make()
         var one: Int32 = 1
         setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
-        guard withAddress(port, { bind(file, $0, $1) }) == 0, Foundation.listen(file, 64) == 0 else {
+        guard withAddress(port, { bind(file, $0, $1) }) == 0, Foundation.listen(file, backlog) == 0 else {
             let reason = errorText()
             close(file)
             throw ChildError("port \(port) cannot be listened on: \(reason)")

@@ -17,6 +17,14 @@ package struct CrashTestReport: Encodable, Sendable {
     /// Attempts without an answer, by error.
     var attemptsUnanswered: [String: Int] = [:]
     package var faults: [String: Int] = [:]
+    /// By the fault `answers`; nil if the run has no proxy.
+    var answersDropped: Int?
+    /// The longest time between two answers.
+    var longestGapMilliseconds: Int64?
+    /// Nil without `--run`.
+    var workload: WorkloadReport?
+    /// With `--run`, what has failed: `workload`, `journals`, `check`, or `coverage` if no command or no fault happened.
+    package private(set) var failed: [String]?
     /// Nodes that were killed again while they started.
     var killedAgain = 0
     /// The time from a fault to the first increment that the next owner acknowledged: the slowest shard of each fault,
@@ -45,13 +53,37 @@ package struct CrashTestReport: Encodable, Sendable {
 
     /// The faults as they happened. Not part of the JSON.
     var records: [FaultRecord] = []
+    var timeline = Timeline()
+
+    init(seed: UInt64, nodes: Int) { (self.seed, self.nodes) = (seed, nodes) }
 
     private enum CodingKeys: String, CodingKey {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
+        case answersDropped, longestGapMilliseconds, workload, failed
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
         case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,
             folder
+    }
+
+    /// Judges the run, once all findings are in.
+    mutating func conclude() {
+        longestGapMilliseconds = timeline.longestGap.map { ($0.upperBound - $0.lowerBound) / 1_000_000 }
+        if workload != nil { failed = workloadFailures.map(\.part) }
+        passed = findingsCount == 0 && workloadFailures.isEmpty
+    }
+
+    package var verdict: String {
+        guard let workload else {
+            return passed
+                ? "passed: nothing lost, nothing doubled, linearizable, replicas equal"
+                : "FAILED: \(counted(findingsCount, "finding")); run again with --seed \(seed)"
+        }
+        guard !passed else {
+            return "passed: workload\(workload.check == nil ? " and journals" : ", journals and check")"
+        }
+        return "FAILED: " + workloadFailures.map { "\($0.part) (\($0.reason))" }.joined(separator: ", ")
+            + "; run again with --seed \(seed)"
     }
 
     /// The report as text.
@@ -59,10 +91,31 @@ package struct CrashTestReport: Encodable, Sendable {
         var lines = ["seed \(seed), \(counted(nodes, "node")), \(rounded(seconds)) s"]
         lines.append(
             "faults:          \(faults.isEmpty ? "none" : text(faults))"
-                + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : ""))
-        lines.append(
+                + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : "")
+                + (answersDropped ?? 0 > 0 ? "; \(counted(answersDropped ?? 0, "answer")) dropped" : ""))
+        if let gap = longestGapMilliseconds { lines.append("longest gap:     \(gap) ms between two answers") }
+        lines += workload.map(self.lines(of:)) ?? counterLines
+        if flips.made > 0 {
+            lines.append(
+                "flipped bits:    \(flips.made): \(flips.refused) refused at start, \(flips.verified) found by verification, "
+                    + "\(flips.harmless) without effect")
+        }
+        if !pointsReached.isEmpty { lines.append("ended at points: " + text(pointsReached)) }
+        for note in notes { lines.append("note:            \(note)") }
+        for finding in findings { lines.append("FOUND: \(finding)") }
+        if findingsCount > findings.count { lines.append("… and \(findingsCount - findings.count) more") }
+        lines.append(verdict)
+        if let folder {
+            lines.append("\(workload == nil ? "journals, logs and history.jsonl" : "journals and logs"): \(folder)")
+        }
+        return lines
+    }
+
+    private var counterLines: [String] {
+        var lines = [
             "operations:      \(operations) answered (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
-                + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome")
+                + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome after all retries"
+        ]
         if resent > 0 { lines.append("repeat check:    \(counted(resent, "answered increment")) repeated on purpose") }
         for (fault, gap) in writeGapMilliseconds.sorted(by: { $0.key < $1.key }) {
             let byShard = writeGapByShardMilliseconds[fault].map { "; by shard \(text($0))" } ?? ""
@@ -75,20 +128,6 @@ package struct CrashTestReport: Encodable, Sendable {
         if !attemptsUnanswered.isEmpty { lines.append("failed attempts: " + text(attemptsUnanswered, separator: "; ")) }
         lines.append("linearizable:    \(counted(entitiesJudged, "entity", "entities")) judged")
         lines.append("replicas:        \(replicasCompared) compared, \(entriesCompared) entries equal")
-        if flips.made > 0 {
-            lines.append(
-                "flipped bits:    \(flips.made): \(flips.refused) refused at start, \(flips.verified) found by verification, "
-                    + "\(flips.harmless) without effect")
-        }
-        if !pointsReached.isEmpty { lines.append("ended at points: " + text(pointsReached)) }
-        for note in notes { lines.append("note:            \(note)") }
-        for finding in findings { lines.append("FOUND: \(finding)") }
-        if findingsCount > findings.count { lines.append("… and \(findingsCount - findings.count) more") }
-        lines.append(
-            passed
-                ? "passed: nothing lost, nothing doubled, linearizable, replicas equal"
-                : "FAILED: \(counted(findingsCount, "finding")); run again with --seed \(seed)")
-        if let folder { lines.append("journals, logs and history.jsonl: \(folder)") }
         return lines
     }
 
@@ -141,10 +180,18 @@ struct FaultRecord: Sendable {
     var groups: [UInt32] = []
     /// When the victims were restarted or resumed.
     var restartedAt: Int64 = .max
+    /// When all was healed again.
+    var endedAt: Int64 = 0
+    /// False if it found nothing to strike, such as an answer to drop.
+    var hasHappened = true
     /// How long each started node took from its start to `ready`.
     var startTimes: [Duration] = []
     /// Whether a victim was killed again while it started.
     var wasKilledAgain = false
+
+    var victimNames: String {
+        fault == .workload ? "the workload" : victims.sorted().map(nodeName).joined(separator: ", ")
+    }
 }
 
 /// How long writes stopped on shards whose owner had a fault: until the first increment that was acknowledged in a

@@ -1,0 +1,60 @@
+internal import Foundation
+
+/// A shell command, with everything that it starts. Nothing of it outlives this process; see `Lifeline`.
+///
+/// Programs such as `timeout` and daemons leave the process group. On Linux they are found by a variable that they inherit.
+package struct ShellJob: Sendable {
+    private let shell: ChildProcess
+    /// `NAME=VALUE`, as in the environment of the job's processes.
+    private let mark: String
+
+    /// - Parameter logFile: its output and errors are appended there.
+    package init(_ command: String, environment: [String: String], logFile: String) throws(ChildError) {
+        let (name, value) = ("CRASH_TEST_JOB", UUID().uuidString)
+        mark = "\(name)=\(value)"
+        Lifeline.shared.undoAtEnd(
+            "for f in $(grep -lsxz \(mark) /proc/[0-9]*/environ); do f=${f#/proc/}; kill -9 ${f%/*}; done")
+        var launch = ChildProcess.Launch(
+            executable: "/bin/sh", arguments: ["-c", #"exec /bin/sh -c "$0" >&2"#, command], errorFile: logFile)
+        launch.environment = environment.merging([name: value]) { $1 }
+        shell = try ChildProcess.start(launch)
+    }
+
+    /// How the shell has ended; nil while it runs. What it has started may run on.
+    package var exit: ExitStatus? { shell.exit }
+
+    /// Sends SIGKILL to all processes, and waits until they are gone.
+    package func kill() async {
+        _ = await waitUntil(within: .seconds(10), every: .milliseconds(10)) { !signal(SIGKILL) }
+    }
+
+    /// Sends SIGTERM to all processes, and kills those that are left after `patience`.
+    /// - Returns: false if there were any.
+    package func stop(patience: Duration) async -> Bool {
+        _ = signal(SIGTERM)
+        let hasEnded = await waitUntil(within: patience, every: .milliseconds(20)) { !signal(0) }
+        await kill()
+        return hasEnded
+    }
+
+    /// - Returns: whether there was a process to get it.
+    private func signal(_ number: Int32) -> Bool {
+        let isRunning = exit == nil
+        let marked = markedProcesses()
+        // A second SIGTERM would end some servers at once.
+        for pid in marked where !isRunning || getpgid(pid) != shell.pid { _ = Foundation.kill(pid, number) }
+        shell.signal(number, isForGroup: true)
+        return isRunning || !marked.isEmpty
+    }
+
+    private func markedProcesses() -> [pid_t] {
+        let all = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+        return all.compactMap { pid_t($0) }.filter { pid in
+            guard let file = FileHandle(forReadingAtPath: "/proc/\(pid)/environ") else { return false }
+            defer { try? file.close() }
+            var variables = Data()
+            while let part = try? file.read(upToCount: 1 << 16), !part.isEmpty { variables += part }
+            return variables.range(of: Data(mark.utf8)) != nil
+        }
+    }
+}

@@ -1,0 +1,107 @@
+"""The page "Test recovery" holds, and `crash-test --run` ends with the right verdict and leaves nothing running."""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+PAGE = (Path(__file__).parents[1] / "test-recovery.md").read_text()
+SERVICE, CORRECTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+CHECK, FIND_THE_BUG, PROVE_THE_FIX = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+ENDLESS = "while :; do holdfast counter increment a; sleep 0.2; done"
+
+
+class Shell:
+    def __init__(self, folder: Path, program: str) -> None:
+        self.folder = folder
+        (folder / "holdfast").symlink_to(program)
+        (folder / "check.sh").write_text(CHECK)
+        path = os.pathsep.join([str(folder), str(Path(sys.executable).parent), os.environ["PATH"]])
+        self.environment = os.environ | {"PATH": path, "TMPDIR": str(folder)}
+
+    def start(self, line: str) -> subprocess.Popen[str]:
+        words = ["sh", "-c", f"exec {line.strip()} --json"]
+        return subprocess.Popen(words, cwd=self.folder, env=self.environment, stdout=subprocess.PIPE, text=True)
+
+    def run(self, line: str) -> Any:
+        process = self.start(line)
+        report = json.loads(process.communicate(timeout=240)[0])
+        assert process.returncode == (0 if report["passed"] else 1), report
+        return report
+
+    def leftovers(self) -> list[str]:
+        """The processes that work in the folder."""
+        return [link.parent.name for link in Path("/proc").glob("[0-9]*/cwd") if _leads_to(link, self.folder)]
+
+
+def _leads_to(link: Path, folder: Path) -> bool:
+    try:
+        return link.readlink() == folder
+    except OSError:
+        return False
+
+
+def eventually(condition: Callable[[], object]) -> bool:
+    end = time.monotonic() + 60
+    while not condition() and time.monotonic() < end:
+        time.sleep(0.05)
+    return bool(condition())
+
+
+@pytest.fixture
+def shell(tmp_path: Path, pytestconfig: pytest.Config) -> Shell:
+    return Shell(tmp_path, pytestconfig.getoption("--holdfast-program"))
+
+
+def test_each_of_ten_seeds_finds_the_bug(shell: Shell) -> None:
+    (shell.folder / "billing.py").write_text(SERVICE)
+    with ThreadPoolExecutor(2) as threads:
+        reports = list(threads.map(lambda seed: shell.run(f"{FIND_THE_BUG.strip()} --seed {seed}"), range(1, 11)))
+    for report in reports:
+        assert report["failed"] == ["check"], report
+        assert int(report["workload"]["check"]["output"][-1].split()[1]) > 600, report
+
+
+def test_the_corrected_service_passes(shell: Shell) -> None:
+    corrected, count = re.subn(r" +client\.counter.*\n", CORRECTION, SERVICE)
+    assert count == 1
+    (shell.folder / "billing.py").write_text(corrected)
+    report = shell.run(f"{PROVE_THE_FIX.strip()} --seed 1")
+    assert report["passed"], report
+    assert report["workload"]["receipts"] == 600
+    page = (shell.folder / "recovery.html").read_text()
+    assert page.count('<rect class="fault') >= sum(report["faults"].values()) > 1
+    assert not re.search(r"https?:|<script|src=|href=", page)
+
+
+@pytest.mark.parametrize(
+    ("options", "failed"),
+    [
+        ("--run true", ["coverage"]),
+        ("--run 'holdfast counter increment a; exit 3' --faults answers", ["workload", "coverage"]),
+        ("--run 'holdfast counter increment a; setsid sleep 600 & sleep 600' --faults pause --grace 1", ["workload"]),
+        (f"--run '{ENDLESS}' --faults answers --grace 6", ["coverage"]),
+        (f"--run '{ENDLESS}' --faults workload --grace 6 --setting retain=2 --setting checkpoint-entries=4", []),
+    ],
+)
+def test_the_verdict_names_what_has_failed(shell: Shell, options: str, failed: list[str]) -> None:
+    report = shell.run(f"holdfast crash-test --nodes 1 --seconds 4 --pace 10 --seed 1 {options}")
+    assert report["failed"] == failed, report
+    assert eventually(lambda: not shell.leftovers())
+
+
+def test_control_c_leaves_nothing_running(shell: Shell) -> None:
+    process = shell.start("holdfast crash-test --nodes 1 --run 'setsid sleep 600 & touch started; sleep 600'")
+    assert eventually((shell.folder / "started").exists)
+    process.send_signal(signal.SIGINT)
+    process.communicate(timeout=60)
+    assert eventually(lambda: not shell.leftovers())
