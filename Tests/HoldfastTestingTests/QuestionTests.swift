@@ -123,7 +123,7 @@ import Testing
     @Test func `a bulk erasure affects only the entities that were counted, at their counted revisions`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 3) { cluster in
             let counters = try await cluster.entities(Counter.self)
-            try await fill(counters, (1...40).map { ("acme:\($0)", 1) } + [("other", 1)])
+            try await fill(counters, (1...264).map { ("acme:\($0)", 1) } + [("other", 1)])
             #expect(await code { try await counters.prepareErasure() } == .malformed)
 
             let erasure = try await counters.prepareErasure(prefix: "acme:")
@@ -134,13 +134,13 @@ import Testing
                 return groups > 1 ? "interrupted" : nil
             }
             #expect(interrupted.remaining == 8 && interrupted.unfinished == "interrupted")
-            #expect(try await counters.count() == 42 - interrupted.erased)
+            #expect(try await counters.count() == 266 - interrupted.erased)
 
             let report = await erasure.erase()
-            #expect([report.counted, report.erased, report.changed, report.remaining] == [40, 39, 1, 0])
+            #expect([report.counted, report.erased, report.changed, report.remaining] == [264, 263, 1, 0])
             #expect(report.unfinished != nil)
             try await fill(counters, [("acme:1", 1)])
-            #expect(await erasure.erase().erased == 39, "and it leaves the new acme:1")
+            #expect(await erasure.erase().erased == 263, "and it leaves the new acme:1")
             let left = try await counters.list(orderBy: "id", limit: 10).map(\.id)
             #expect(left == ["acme:1", "acme:7", "acme:new", "other"])
         }
@@ -149,20 +149,20 @@ import Testing
     @Test func `erasures without an answer are unknown, and end the run if none has one`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
             let real = try await cluster.entities(Counter.self)
-            try await fill(real, (10..<50).map { ("c\($0)", 1) })
+            try await fill(real, (100..<364).map { ("c\($0)", 1) })
             let isSilent = Atomic(true)
             let erasure = try await counters(behind: real) { question in
                 guard case .erase(let id, _) = question.topic, isSilent.load(ordering: .relaxed) else { return nil }
-                if id == Array("c10".utf8) { return .failed(RequestFailure(.notCommitted, .overloaded, "busy")) }
+                if id == Array("c100".utf8) { return .failed(RequestFailure(.notCommitted, .overloaded, "busy")) }
                 _ = await real.channel.perform(.shard(question), timeout: real.timeout)
                 return .failed(RequestFailure(.unknown, .timedOut, "no answer"))
             }.prepareErasure(where: "true")
             let report = await erasure.erase()
-            #expect([report.erased, report.unknown, report.remaining] == [0, 31, 9])
-            #expect(report.unfinished == "“c10”: busy")
+            #expect([report.erased, report.unknown, report.remaining] == [0, 255, 9])
+            #expect(report.unfinished == "“c100”: busy")
             isSilent.store(false, ordering: .relaxed)
             let again = await erasure.erase()
-            #expect(again.erased == 40 && again.unfinished == nil)
+            #expect(again.erased == 264 && again.unfinished == nil)
             #expect(try await real.count() == 0)
         }
     }

@@ -4,12 +4,13 @@ import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
 /// Many erasures share their searches, and no slice grows with them.
-@Suite final class ScrubPassTests {
+@Suite(.queued) final class ScrubPassTests {
     private static let pepper = UniqueID(high: 5, low: 6)
     private static let (count, eventsEach) = (200, 3)
 

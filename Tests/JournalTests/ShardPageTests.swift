@@ -117,7 +117,7 @@ import Testing
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close(); try? file.close() }
         #expect(throws: ConditionError.self) {
-            try reader.entities(group1, EntitySelection(condition: "no", limit: 1), changed: []).get()
+            try reader.entities(group1, EntitySelection(condition: "no such", limit: 1), changed: []).get()
         }
     }
 
