@@ -881,6 +881,7 @@ export interface CounterAddRefusal {
   by: number;
   min?: number | null;
   max?: number | null;
+  expiresAt?: number | null;
 }
 
 export interface CounterSet {

@@ -1152,6 +1152,7 @@ class CounterAddRefusal(TypedDict):
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
+    expiresAt: NotRequired[int | None]
 
 
 class CounterSet(TypedDict):
