@@ -40,6 +40,15 @@ import Testing
         #expect(Set(steps(3, faults, count: faults.count).map(\.fault)) == Set(faults))
     }
 
+    @Test(arguments: 1...20 as ClosedRange<UInt64>)
+    func `with a workload, killall has one turn in a round too`(seed: UInt64) {
+        var settings = CrashTestSettings(seed: seed, folder: "")
+        settings.faults = [.answers, .kill, .killall, .pause, .workload]
+        settings.workload = WorkloadSettings(command: "true")
+        var plan = NemesisPlan(settings)
+        #expect(Set(settings.faults.map { _ in plan.next().fault }) == Set(settings.faults))
+    }
+
     @Test func `every node gets a fault`() {
         let struck = steps(5, [.kill]).flatMap(\.victims)
         for node in 0..<5 { #expect(struck.count { $0 == node } > 100) }

@@ -32,6 +32,11 @@ final class Nemesis {
         do { try await followPlan(from: begin) } catch { test.fail("\(error)") }
         report.seconds = Double(test.now - begin) / 1e9
         for record in report.records { report.faults[record.fault.rawValue, default: 0] += 1 }
+        let missed = settings.faults.filter { report.faults[$0.rawValue] == nil && skipNote($0) == nil }
+        if settings.workload != nil, !missed.isEmpty {
+            let names = Set(missed.map(\.rawValue)).sorted().joined(separator: ", ")
+            report.notes.append("not tested, as the run ended before they struck: \(names)")
+        }
         report.answersDropped = fleet.proxy?.answersDropped
         report.killedAgain = report.records.count(where: \.wasKilledAgain)
         report.startMilliseconds = Spread(nanoseconds: report.records.flatMap { $0.startTimes.map(\.nanoseconds) })

@@ -127,6 +127,8 @@ struct NemesisPlan {
     /// programs, every other fault switches programs, as that only happens during a part of the run.
     private mutating func drawFault() -> Fault {
         if settings.earlierProgram != nil, drawn % 2 == 1 { return .upgrade }
+        // Runs of a user's workload are short, and a second `killall` would take the turn of another fault.
+        if settings.workload != nil { return draw(from: settings.faults) }
         let single = settings.faults.filter { $0 != .killall }
         guard settings.faults.contains(.killall), !single.isEmpty else { return draw(from: settings.faults) }
         let strikesAll = drawn == 2 || Int.random(in: 0..<6, using: &generator) == 0
