@@ -44,6 +44,17 @@ import Testing
         }
     }
 
+    @Test func `an option that selects entities is refused if its first value would be dropped`() throws {
+        func check(_ line: String) throws {
+            try Invocation(line.split(separator: " ").map(String.init)).checkRepeatedOptions()
+        }
+        for line in ["entity erase counter --where a --where=b --yes", "counter sum --prefix a --prefix b"] {
+            #expect(throws: CommandFailure.self, "\(line)") { try check(line) }
+        }
+        try check("counter sum --prefix a --prefix a --timeout 1 --timeout 2")
+        try check("counter load f --column id=a --column by=b")
+    }
+
     @Test func `an id that looks like an option comes after two dashes`() throws {
         #expect(try parse(CounterGet.self, "counter", "get", "--", "--json").ids == ["--json"])
         #expect(!Invocation(["counter", "get", "--", "--json"]).wantsJSON)

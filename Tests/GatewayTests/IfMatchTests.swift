@@ -106,6 +106,20 @@ import Testing
         }
     }
 
+    @Test func `an erasure takes effect only at the expected revision`() async throws {
+        try await GatewayStage.runNode { address in
+            func erase(_ path: String, _ fields: String...) async throws -> Int {
+                try await HTTPAnswer.to("DELETE", "/v1/entities/counter" + path, fields, at: address).status
+            }
+            for by in [1, 500] { #expect(try await increment(by, [], at: address).status == 200) }
+            for field in [#"If-Match: "1""#, #"If-Match: "1", "3""#, "If-None-Match: *"] {
+                #expect(try await erase("/alice", field) == 412, "\(field)")
+                #expect(try await erase("?prefix=a&count=1", field) == 400, "\(field)")
+            }
+            for _ in 1...2 { #expect(try await erase("/alice", #"If-Match: "2""#, "Idempotency-Key: k") == 200) }
+        }
+    }
+
     @Test func `an erased id counts as an entity without events`() async throws {
         try await GatewayStage.runNode { address in
             for round in 1...2 {

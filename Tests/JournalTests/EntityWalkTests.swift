@@ -98,13 +98,16 @@ import Testing
 
     @Test func `a name that no state can have is refused`() {
         let members = ["n", "tip"]
-        for condition in ["m > 1", "N > 1", #""m" > 1"#, "state->>'m' > 1", "state->>'$.m' > 1", "m IS NULL"] {
+        for condition in [
+            "m > 1", "N > 1", #""m" > 1"#, "state->>'m' > 1", "state->>'$.m' > 1", "json_extract(state, '$.m') > 1",
+            "m IS NULL",
+        ] {
             #expect(message(where: condition, members: members)?.contains("it has: n, tip") == true, "\(condition)")
         }
         for result in [ListResult.ranking(order: "m desc"), .ranking(order: "ID"), .aggregate(max: "m")] {
             #expect(message(result, members: members)?.contains("has no member") == true, "\(result)")
         }
-        for condition in ["'n' > 1", #"tip < "n""#, #""tip" != "n""#] {
+        for condition in ["'n' > 1", #"tip < "n""#, #""tip" != "n""#, "'n' > revision", "'id' != '42'"] {
             #expect(message(where: condition, members: members)?.contains("would be a text") == true, "\(condition)")
         }
         for condition in ["tip > 1", "ifnull(state->>'m', 0) > 1", "state->>'m' IS NULL", #"id = "n""#, "tip = 'n'"] {

@@ -17,7 +17,7 @@ import Testing
             ("id = 'alice' AND revision = 7", true), ("id LIKE 'b%'", false),
             ("EXISTS (SELECT 1 FROM json_each(state->'items') WHERE value = 'b')", true),
             ("state->>'nothing' < 10", false), ("1 -- so it is", true),
-            ("NULL", false), ("revision", true), ("0", false), ("'text'", false),
+            ("NULL", false), ("revision", true), ("0", false),
             ("(SELECT count(*) FROM json_tree(state)) = 6", true),
         ] { #expect(try holds(expression) == expected, "\(expression)") }
         #expect(try holds("state IS NULL", state: nil))
@@ -91,8 +91,37 @@ import Testing
         #expect(try holds(expression) == expected)
     }
 
-    @Test func `a JSON text is not compared with a number`() {
-        #expect(throws: ConditionError.jsonWithNumber) { try holds("id > '' AND state->'balance' > -100") }
+    @Test(arguments: [
+        "id > '' AND state->'balance' > -100", "100 < state->'balance'", "NOT (state->'balance') > 100",
+        "state->'balance' NOT BETWEEN 0 AND 100", "state->'items'->0 IN (1, 2)",
+    ])
+    func `a JSON text is not compared with a number`(expression: String) {
+        #expect(throws: ConditionError.jsonWithNumber) { try holds(expression) }
+    }
+
+    @Test func `a number in JSON text is ranked as a number`() throws {
+        let value = try RowCondition(value: "state->'n'")
+        #expect(try value.scalar(id: [97], revision: 1, state: Array(#"{"n":9}"#.utf8)) == .integer(9))
+        #expect(try value.scalar(id: [97], revision: 1, state: Array(#"{"n":"9"}"#.utf8)) == .string(#""9""#))
+        #expect(try holds("json_array_length(state->'items') > 1"))
+    }
+
+    @Test func `an id equals the number that it spells, but is not ordered by it`() throws {
+        for (expression, expected) in [
+            ("id = 42", true), ("id != 42", false), ("id NOT IN (7, 42)", false), ("CAST(id AS INTEGER) > 100", false),
+            ("length(id) > 1", true), ("id + 0 < 100", true),
+        ] {
+            let result = try RowCondition(expression).holds(id: Array("42".utf8), revision: 1, state: nil)
+            #expect(result == expected, "\(expression)")
+        }
+        for expression in ["id > 100", "100 <= id", #""id" BETWEEN 1 AND 9"#] {
+            #expect(throws: ConditionError.idWithNumber, "\(expression)") { try holds(expression) }
+        }
+    }
+
+    @Test(arguments: ["'balance > 100'", #"revision > 0 AND NOT ("balance > 100")"#])
+    func `a condition in quotes is refused`(expression: String) {
+        #expect(throws: ConditionError.loneText) { try holds(expression) }
     }
 
     @Test func `functions whose cost is counted give SQLite's results`() throws {

@@ -177,6 +177,15 @@ extension CheckedFile {
         #expect(try CheckedFile(bytes: Array("id,by,name\na,1,Zo".utf8) + [0xEB]).unusedColumns == ["name"])
     }
 
+    @Test func `a row that is wider than the others is refused, even if its last cell is empty`() throws {
+        #expect(message { try read("id,by,note\na,200,\na,1,500,\n") }.contains("line 3: it has more cells"))
+        #expect(message { try read("id,by,note\na,1,500,\na,200,\n") }.contains("line 2: it has more cells"))
+        #expect(try read("id,by\na,1\nb,2,\n").count == 2)
+        #expect(try CheckedFile(bytes: Array("id,by,key,\na,1,k,\n".utf8)).notes.isEmpty)
+        let padded = try CheckedFile(bytes: Array("id,by,key\na,1,k,\nb,2,l,\n".utf8))
+        #expect(padded.notes.contains { $0.contains("more cells than the header") })
+    }
+
     @Test func `an overlong line is refused without reading the rest of the file`() {
         var lines = TextLines { [UInt8](repeating: 0x61, count: 1 << 18) }
         #expect(throws: FileFlaw.self) { try lines.next() }

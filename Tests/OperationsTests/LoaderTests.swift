@@ -170,6 +170,16 @@ extension FileLoad.Options {
         }
     }
 
+    @Test func `another day with the same commands does not complete an interrupted load`() async throws {
+        func fees(_ day: String) -> String { "day,id,by\n" + (1...25).map { "\(day),a,\($0)\n" }.joined() }
+        try await run { (it) async throws in
+            try await it.load(fees("Monday"), stop: 10)
+            #expect(await it.failure(of: fees("Tuesday"))?.code == "similar-load")
+            #expect(try await it.load(file(1...25)) == [5, 20, 0])
+            #expect(try await it.balance() == 325)
+        }
+    }
+
     @Test func `a killed load is completed while the keys are remembered`() async throws {
         try await run { (it) async throws in
             try await it.crash(file(1...25), sent: 4)

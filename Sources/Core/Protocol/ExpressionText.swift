@@ -13,6 +13,12 @@ package struct ExpressionText: Sendable {
     package private(set) var requiredMembers: [String] = []
     /// Whether it has a comparison like `state->'balance' > 100`, of JSON text with a number.
     package private(set) var comparesJSONWithNumber = false
+    /// Whether it has a comparison like `id > 100`, which would go by characters.
+    package private(set) var ordersIDByNumber = false
+    /// Whether a text stands in place of a comparison, as after one pair of quotes too many.
+    package private(set) var hasLoneText = false
+    /// Whether it is nothing but a path like `state->'balance'`, whose value is JSON text.
+    package private(set) var isJSONPath = false
 
     package init(_ text: String) {
         var bytes = Array(text.utf8)
@@ -32,27 +38,41 @@ package struct ExpressionText: Sendable {
                     doubtfulTexts.append(token.text)
                 }
             }
-            guard !readsEntity else { continue }
-            doubtfulTexts += term.map { tokens[$0] }.filter { $0.type == .text }.prefix(1).map(\.text)
+            let texts = term.filter { tokens[$0].type == .text }
+            doubtfulTexts += (readsEntity ? texts.filter(tokens.isBesideNumber) : Array(texts.prefix(1)))
+                .map { tokens[$0].text }
+            let parts = term.map { tokens[$0] }.filter { !["(", ")"].contains($0.symbol) && $0.keyword != "not" }
+            if !readsEntity, parts.count == 1, parts[0].isText { hasLoneText = true }
         }
         sql = String(decoding: bytes, as: UTF8.self)
-        for position in tokens.all.indices { notePath(at: position, in: tokens) }
+        for position in tokens.all.indices {
+            notePath(at: position, in: tokens)
+            noteComparison(at: position, in: tokens)
+        }
+    }
+
+    private mutating func noteComparison(at position: Int, in tokens: Tokens) {
+        guard tokens.isColumn(at: position), !tokens[position - 1].isArrow else { return }
+        var last = position
+        while tokens[last + 1].isArrow { last += 2 }
+        let operand = tokens.withParentheses(position...last)
+        let comparison = tokens.comparisonWithNumber(of: operand)
+        if last == position {
+            let isOrder = ["<", "<=", ">", ">=", "between"].contains(comparison)
+            if isOrder, tokens[position].text.lowercased() == "id" { ordersIDByNumber = true }
+        } else if tokens[last - 1].symbol == "->" {
+            if comparison != nil { comparesJSONWithNumber = true }
+            if operand.count == tokens.all.count { isJSONPath = true }
+        }
     }
 
     private mutating func notePath(at position: Int, in tokens: Tokens) {
-        let (arrow, path) = (tokens[position + 1], tokens[position + 2])
-        guard tokens[position].keyword == "state", arrow.isArrow, [.text, .doubleQuoted].contains(path.type) else {
-            return
-        }
-        let (before, after) = (tokens[position - 1], tokens[position + 3])
-        let operand = tokens[tokens[position + 4].symbol == "-" ? position + 5 : position + 4]
-        // Arithmetic would turn the text into a number.
-        let isWholeOperand = before.symbol == nil || before.symbol == "("
-        if arrow.symbol == "->", after.isComparison, operand.type == .number, isWholeOperand {
-            comparesJSONWithNumber = true
-        }
-        let isTested = ["is", "isnull", "notnull"].contains(after.keyword)
-        let hasDefault = ["ifnull", "coalesce"].contains(tokens[position - 2].keyword)
+        let isCall = tokens[position - 2].keyword == "json_extract" && tokens[position + 3].symbol == ")"
+        let path = tokens[position + 2]
+        guard tokens[position].keyword == "state", isCall || tokens[position + 1].isArrow, path.isText else { return }
+        let (first, last) = isCall ? (position - 2, position + 3) : (position, position + 2)
+        let isTested = ["is", "isnull", "notnull"].contains(tokens[last + 1].keyword)
+        let hasDefault = ["ifnull", "coalesce"].contains(tokens[first - 2].keyword)
         let name = path.text.hasPrefix("$.") ? String(path.text.dropFirst(2)) : path.text
         if !isTested, !hasDefault, Self.isName(name) { requiredMembers.append(name) }
     }
@@ -82,6 +102,7 @@ private struct Token {
     /// A word in small letters; empty for other tokens.
     var keyword: String { type == .word ? text.lowercased() : "" }
     var symbol: String? { type == .symbol ? text : nil }
+    var isText: Bool { type == .text || type == .doubleQuoted }
     var isArrow: Bool { symbol == "->" || symbol == "->>" }
     var isComparison: Bool { ["=", "==", "!=", "<>", "<", "<=", ">", ">="].contains(symbol) }
     /// Whether it is an operator that is mostly used with numbers.
@@ -200,6 +221,32 @@ private struct Tokens {
         }
     }
 
+    /// These tokens with the parentheses around them, but without those of a call or a list.
+    func withParentheses(_ operand: ClosedRange<Int>) -> ClosedRange<Int> {
+        let (first, last) = (operand.lowerBound - 1, operand.upperBound + 1)
+        let isCall = self[first - 1].type == .word && !["and", "or", "not", "when"].contains(self[first - 1].keyword)
+        return self[first].symbol == "(" && self[last].symbol == ")" && !isCall
+            ? withParentheses(first...last) : operand
+    }
+
+    /// The operator that compares these tokens with a number; nil if there is none, or they are in a calculation.
+    func comparisonWithNumber(of operand: ClosedRange<Int>) -> String? {
+        let before = self[operand.lowerBound - 1]
+        var next = operand.upperBound + 1
+        if before.isComparison {
+            let isWhole = self[next].symbol == nil || self[next].symbol == ")"
+            // In `state->'list'->0 = …`, the number is a step of a path.
+            let isNumber = self[operand.lowerBound - 2].type == .number && !self[operand.lowerBound - 3].isArrow
+            return isWhole && isNumber ? before.text : nil
+        }
+        guard before.symbol == nil || before.symbol == "(" else { return nil }
+        if self[next].keyword == "not" { next += 1 }
+        let operation = self[next]
+        guard operation.isComparison || ["between", "in"].contains(operation.keyword) else { return nil }
+        repeat { next += 1 } while ["(", "-", "+"].contains(self[next].symbol)
+        return self[next].type == .number ? operation.text.lowercased() : nil
+    }
+
     /// Whether the token could be what its term is about.
     func mayBeSubject(_ position: Int) -> Bool {
         let isFormat = self[position - 1].symbol == "(" && Self.formatters.contains(self[position - 2].keyword)
@@ -216,7 +263,7 @@ private struct Tokens {
                 return false
             }
             // In `state->'list'->>0 = "x"`, the number is a step of a path.
-            guard side > 0 || !self[position - 3].isArrow else { return false }
+            guard !self[position - 1].isArrow, side > 0 || !self[position - 3].isArrow else { return false }
             return operand.type == .number || operand.keyword == "revision"
         }
     }

@@ -180,13 +180,14 @@ extension KindQuestions {
     /// - Returns: the shard, and the entry with the erasure. Afterwards the entity has no state and no events, and its
     ///   revisions continue.
     /// - Parameter key: an erasure that is repeated under it has the first one's result. From format floor 4 on.
-    /// - Throws: `.notFound` if the entity does not exist.
-    package func erase(_ entity: String, key: String? = nil) async throws(Failure) -> (
+    /// - Throws: `.notFound` if the entity does not exist, and `.revisionMismatch` if it is not at `ifRevision`.
+    package func erase(_ entity: String, key: String? = nil, ifRevision: UInt64? = nil) async throws(Failure) -> (
         shard: ShardID, receipt: ErasureReceipt
     ) {
         let id = try EntityID(entity)
         let home = id.shard(of: shards)
         if let key { _ = try RequestID(key: key) }
+        if ifRevision != nil { try await requireFinalized(for: "erasing an entity at a revision") }
         while true {
             let traces = await response(home, .traces(of: id.bytes))
             // Only below format floor 4 do they list anything.
@@ -194,7 +195,8 @@ extension KindQuestions {
                 throw .tooLongToErase(floor: FormatVersion.third)
             }
             do throws(Failure) {
-                let receipt = try await erase(id.bytes, in: home, traces: try traces.body(), key: key)
+                let receipt = try await erase(
+                    id.bytes, in: home, traces: try traces.body(), key: key, ifRevision: ifRevision)
                 return (ShardID(kind: kind, number: home), receipt)
             } catch {
                 // An owner of release 0.3 has had so many new entries meanwhile that it cannot complete the traces.

@@ -37,7 +37,7 @@ extension Parameter {
         "wait",
         "Seconds to wait for the end of the command's messages and effects, and of the commands that follow them.",
         .integer(in: 0...60))
-    fileprivate static let ifMatch = Parameter(
+    static let ifMatch = Parameter(
         "If-Match", in: .header,
         "Nothing happens unless the entity is at one of these revisions: the ETag of its state. Weak tags never match.",
         .matching(#"((W/)?"[0-9]{1,19}"(, ?(W/)?"[0-9]{1,19}")*|\*)"#))

@@ -44,9 +44,10 @@ extension HTTPOperation {
             isLimitedByShard: true, firstStep: state),
         HTTPOperation(
             .delete, "/v1/entities/{kind}/{id}", id: "{kind}-erase", "Erase an entity on all nodes",
-            role: .operate, scope: .erasure, label: "state", parameters: [.idempotencyKey],
+            role: .operate, scope: .erasure, label: "state", parameters: [.idempotencyKey, .ifMatch],
             responses: .read(.reference("Any"), "The nodes that have erased it, and those that have not yet")
-                .adding(409, "Its shard is too busy").adding(504, "It may have been erased: retry with the same key"),
+                .adding(409, "Its shard is too busy").adding(504, "It may have been erased: retry with the same key")
+                .adding(412, "The entity's revision does not fit If-Match"),
             handler: erase),
     ]
 }
@@ -232,7 +233,12 @@ private func erase(_ request: APIRequest) async throws -> Answer {
     }
     let key = request.fields[.idempotencyKey]
     _ = try idempotencyKey(request.fields)
-    return Answer(json: try await request.erase(entity, of: request.target.kind, key: key, patience: .seconds(1)))
+    let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
+    var revision = condition?.onlyRevision
+    if revision == nil { revision = try await condition?.revision(for: request) }
+    return Answer(
+        json: try await request.erase(
+            entity, of: request.target.kind, key: key, ifRevision: revision, patience: .seconds(1)))
 }
 
 extension Parameter {
@@ -249,6 +255,10 @@ private let erasureReport = JSONValue.record(
 private let bulkErasureTime = Duration.seconds(20)
 
 private func eraseMany(_ request: APIRequest) async throws -> Answer {
+    guard request.fields[.ifMatch] ?? "*" == "*", request.fields[.ifNoneMatch] == nil else {
+        throw GatewayError.malformed(
+            "If-Match and If-None-Match are for one entity; for many, put revision into where. Nothing was erased")
+    }
     let given = ListParameter.filters.filter { request.text(Parameter($0)) != nil }
     for parameter in given { try parameter.require(request.text(Parameter(parameter))) }
     guard !given.isEmpty, let count = try request.number(.count) else {

@@ -3,7 +3,7 @@ internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 
-/// A command's `If-Match` or `If-None-Match` (RFC 9110 §13.1).
+/// The `If-Match` or `If-None-Match` of a command or an erasure (RFC 9110 §13.1).
 ///
 /// An owner compares one revision. Where several would do, a read finds the one to name. If the entity changes between
 /// that read and the command, the command fails.

@@ -70,11 +70,12 @@ extension ClusterOperator {
     }
 
     /// Erases an entity, and waits for a limited time until its data has left the journals.
-    package func erase(_ entity: String, of kind: String, key: String?, patience: Duration) async throws
+    package func erase(_ entity: String, of kind: String, key: String?, ifRevision: UInt64? = nil, patience: Duration)
+        async throws
         -> ErasureDocument
     {
         let questions = try await questions(about: kind)
-        let (shard, receipt) = try await questions.erase(entity, key: key)
+        let (shard, receipt) = try await questions.erase(entity, key: key, ifRevision: ifRevision)
         await audit("erase", "entry \(receipt.index) of \(shard)")
         let progress: ErasureProgress
         do throws(Failure) { progress = try await questions.progress(of: receipt, in: shard, patience: patience) } catch

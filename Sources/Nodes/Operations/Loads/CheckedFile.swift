@@ -190,6 +190,11 @@ private struct Survey {
                 "Lines \(lines.lowerBound) to \(lines.upperBound) are read as one row, as quotes enclose their line "
                     + "breaks. Without these quotes they would be several.")
         }
+        if let line = reader.wideRow {
+            notes.append(
+                "From line \(line) on, rows have more cells than the header. These are empty, and are taken as a "
+                    + "delimiter at the end of the line, not within a value.")
+        }
         if let line = firstWithoutKey, keyCount > 0 {
             notes.append(
                 "\(counted(count - keyCount, "line has", "lines have")) no key, first line \(line). In another file, "

@@ -36,7 +36,7 @@ struct EarlierLoads {
                 if content.opening != nil, content.opening == file.content.opening { edited = load.record }
                 continue
             }
-            if file.isKeyed || Self.mayBeEqual(start.unused, content.unused) {
+            if file.isKeyed || Self.mayBeEqual(hexadecimal(start.unused), content.unused) {
                 shorter = load
             } else {
                 lookalike = load.record
@@ -67,8 +67,8 @@ struct EarlierLoads {
     }
 
     /// Unused values, such as times, tell two days with the same commands apart. A file without any tells nothing.
-    private static func mayBeEqual(_ unused: UInt64, _ recorded: String) -> Bool {
-        hexadecimal(unused) == recorded || unused == 0 || recorded == hexadecimal(0)
+    fileprivate static func mayBeEqual(_ unused: String, _ recorded: String) -> Bool {
+        unused == recorded || [unused, recorded].contains(hexadecimal(0))
     }
 
     /// The file begins with the commands of this load, but has other unused values: it is another day's, or a
@@ -122,8 +122,13 @@ extension CheckedFile {
             let advice = record.isUnfinished ? ", which is unfinished. Complete it in its own order" : ""
             throw similar("has the lines of a load at \(record.time) in another order\(advice)")
         }
-        if recorded.unused != content.unused, !record.isUnfinished {
-            throw similar("has the commands of a load at \(record.time), and differs only in unused columns")
+        guard recorded.unused != content.unused, !isKeyed else { return }
+        let finding = "has the commands of a load at \(record.time), and differs only in unused columns"
+        guard record.isUnfinished else { throw similar(finding) }
+        guard EarlierLoads.mayBeEqual(content.unused, recorded.unused) else {
+            throw similar(
+                "\(finding). That load is unfinished: complete it with its own file, or with this one without those columns"
+            )
         }
     }
 

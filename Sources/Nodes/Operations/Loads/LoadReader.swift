@@ -28,11 +28,17 @@ struct LoadReader {
     private(set) var titleCount = 0
     /// The first lines that are read as one row, though they may be several.
     private(set) var doubtfulRow: ClosedRange<Int>?
+    /// The first row that ends with an empty cell beyond the header, which a delimiter in a value would explain too.
+    private(set) var wideRow: Int?
 
     private let target: LoadTarget
     private let keepsSource: Bool
     /// The first JSON line, which was read to recognize the format.
     private var waiting: [UInt8]?
+    /// The header's cells, with empty ones at its end.
+    private var headerWidth = 0
+    /// The first row that has a cell for each column, since the last header.
+    private var fullRow: (number: Int, width: Int)?
     private var jsonColumns: [String: LoadTarget.Column] = [:]
 
     /// A line, and what it means whatever its spelling.
@@ -92,10 +98,15 @@ struct LoadReader {
                     further.append(next)
                     return next
                 }
-                if cells.allSatisfy(\.isEmpty) || isHeader(cells) { continue }
+                if cells.allSatisfy(\.isEmpty) { continue }
+                if isHeader(cells) {
+                    fullRow = nil
+                    continue
+                }
                 let parsed = try parse(row: cells, of: csv, number: number)
                 if !further.isEmpty { try checkQuotes(around: [line] + further, of: csv, number: number) }
                 try requireWhole(cells, number: number)
+                try checkWidth(cells.count, of: csv, number: number)
                 return parsed
             }
             if !line.trimmed.isEmpty { return try parse(object: line, number: number) }
@@ -121,7 +132,7 @@ struct LoadReader {
     private mutating func takeHeader(_ line: [UInt8]) throws(FileFlaw) -> Bool {
         let (csv, columns, found) = columns(in: line)
         guard found == target.columns.count(where: \.isRequired) else { return false }
-        (self.csv, header) = (csv, columns)
+        (self.csv, header, headerWidth) = (csv, columns, csv.plainCells(of: line).count)
         let cells = columns.enumerated().map { Cell(column: $1, bytes: [], position: $0 + 1) }
         try refuseDoubles(in: cells, number: lines.number)
         for cell in cells { try note(cell, number: lines.number) }
@@ -211,6 +222,22 @@ struct LoadReader {
             line: number,
             reason: "the file ends after \(row.count) of the header's \(counted(header.count, "column")), so it may be "
                 + "cut off. Load it when it is complete, or end the line")
+    }
+
+    /// A delimiter within a value moves the later cells to the right. If the last one is empty, only their number shows it.
+    private mutating func checkWidth(_ width: Int, of csv: CSV, number: Int) throws(FileFlaw) {
+        guard width >= header.count, header.last?.isRequired == false else { return }
+        if width > headerWidth, wideRow == nil { wideRow = number }
+        let first = fullRow ?? (number, width)
+        fullRow = first
+        guard width != first.width else { return }
+        let (wide, narrow) = width > first.width ? (number, first.number) : (first.number, number)
+        // Or each further row would be a flaw of the first.
+        if wide != number { fullRow = (number, width) }
+        throw FileFlaw(
+            line: wide,
+            reason: "it has more cells than line \(narrow); write numbers without separators, put text with "
+                + "“\(Unicode.Scalar(csv.delimiter))” in quotes, or remove the empty cells at its end")
     }
 
     private func parse(row: [[UInt8]], of csv: CSV, number: Int) throws(FileFlaw) -> Parsed {

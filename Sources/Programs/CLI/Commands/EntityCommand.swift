@@ -170,6 +170,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
             while true {
                 let page = try await questions.list(query, after: cursor, limit: min(left, Self.pageLimit))
                 for entity in page.entities { show(entity) }
+                if left == limit ?? .max { noteNullMembers(in: page.entities) }
                 left -= page.entities.count
                 cursor = page.next
                 guard page.next != nil, left > 0 else { return page.next }
@@ -181,6 +182,17 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         } else if let next, StandardError.isTerminal {
             StandardError.line("There are more: --after \(next)")
         }
+    }
+
+    /// `--select` gives null for a member that is missing, and so for one that is misspelt.
+    private func noteNullMembers(in entities: [ListedEntity]) {
+        guard !select.isEmpty, !output.json else { return }
+        let states = entities.compactMap { try? JSON.decode([String: JSONText].self, from: $0.state?.bytes ?? []) }
+        let names = states.first?.keys.filter { name in states.allSatisfy { $0[name]?.description == "null" } } ?? []
+        guard !names.isEmpty else { return }
+        StandardError.line(
+            "--select: null in each state so far: \(Printable.text(names.sorted().joined(separator: ", "))). "
+                + "A list without --select shows the members.")
     }
 
     private func show(_ entity: ListedEntity) {

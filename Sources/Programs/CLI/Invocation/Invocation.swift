@@ -20,6 +20,7 @@ struct Invocation {
         do {
             try RawText.validate()
             var command = try HoldfastCommand.parseAsRoot(arguments)
+            try checkRepeatedOptions()
             StandardOutput.prepare(for: command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
@@ -32,6 +33,35 @@ struct Invocation {
             Drafts.yieldToSignal()
             StandardOutput.flush()
             return report(error)
+        }
+    }
+
+    /// Options that choose entities or numbers. To drop one would give a wrong result.
+    private static let selectingOptions: Set = [
+        "where", "prefix", "select", "order-by", "sum", "min", "max", "at", "by", "entity", "handler", "count",
+    ]
+
+    /// The parser keeps the last value of an option. That lets a script override a default, so most only get a note.
+    func checkRepeatedOptions() throws {
+        let words = Array(arguments.prefix { $0 != "--" })
+        var values: [String: Set<Substring>] = [:]
+        for (word, next) in zip(words, words.dropFirst() + [""]) where word.hasPrefix("--") {
+            let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            values[String(parts[0]), default: []].insert(parts.count == 2 ? parts[1] : next[...])
+        }
+        let repeated = values.filter { $0.value.count > 1 }.keys
+        // Describing all commands is slow.
+        guard !repeated.isEmpty else { return }
+        var command = try CommandHelp.root()
+        for word in words { command = command.subcommands?.first { $0.commandName == word } ?? command }
+        for option in command.arguments ?? [] where option.kind == "option" && !option.isRepeating {
+            guard let name = option.names?.map(\.name).first(where: repeated.contains) else { continue }
+            guard !Self.selectingOptions.contains(name) else {
+                let advice = name == "where" ? "join the conditions with AND" : "give it once"
+                throw CommandFailure.usage(
+                    "--\(name) is given twice, but takes one value; \(advice). Nothing was done.")
+            }
+            if !wantsJSON { StandardError.line("--\(name) is given twice; the last one counts.") }
         }
     }
 

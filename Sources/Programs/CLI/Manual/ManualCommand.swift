@@ -36,6 +36,7 @@ struct CommandHelp: Decodable {
         var kind: String
         var shouldDisplay: Bool
         var isOptional: Bool
+        var isRepeating: Bool
         var names: [Name]?
         var preferredName: Name?
         var valueName: String?

@@ -27,6 +27,7 @@ final class RowCondition {
     convenience init(_ expression: String) throws(ConditionError) {
         // The line breaks end any comment in the expression.
         try self.init(expression) { "(\n\($0)\n) IS TRUE" }
+        guard !text.hasLoneText else { throw .loneText }
     }
 
     /// An expression, or names of the state's members with commas between, for `value`.
@@ -64,6 +65,7 @@ final class RowCondition {
         guard !expression.utf8.contains(0) else { throw .zeroByte }
         let text = ExpressionText(expression)
         guard !text.comparesJSONWithNumber else { throw .jsonWithNumber }
+        guard !text.ordersIDByNumber else { throw .idWithNumber }
         let column = column(text.sql)
         let connection: Connection
         do throws(JournalError) {
@@ -103,7 +105,8 @@ final class RowCondition {
 
     private static func row(with members: [String]) -> String {
         let columns = members.map { ", ?3->>'$.\"\($0)\"' AS `\($0)`" }.joined()
-        return "(SELECT ?1 AS id, ?2 AS revision, ?3 AS state\(columns))"
+        // As in a column of the type TEXT, `id = 42` then holds for the id “42”.
+        return "(SELECT CAST(?1 AS TEXT) AS id, ?2 AS revision, ?3 AS state\(columns))"
     }
 
     /// Takes each column that SQLite misses as a member of the state.
@@ -139,7 +142,8 @@ final class RowCondition {
         else { return }
         let names = declared.union(present)
         if let name = wanted.first(where: { !names.contains($0) }) { throw .noMember(name, among: names.sorted()) }
-        if let name = text.doubtfulTexts.first(where: names.contains) { throw .textOrMember(name) }
+        let columns = names.union(["id", "revision", "state"])
+        if let name = text.doubtfulTexts.first(where: columns.contains) { throw .textOrMember(name) }
     }
 
     /// Answers SQLite's authorizer for each operation in the expression.
@@ -198,6 +202,12 @@ final class RowCondition {
             let bytes = UnsafeBufferPointer(start: start, count: Int(sqlite3_column_bytes(statement, 0)))
             guard bytes.count <= Self.scalarBytesMax, let text = String(validating: bytes, as: UTF8.self) else {
                 throw .value(of: id, "is not a text of at most \(Self.scalarBytesMax) bytes of UTF-8")
+            }
+            // Otherwise `state->'balance'` would rank 9 above 500.
+            if self.text.isJSONPath,
+                let number = Int64(text).map(JSONValue.integer) ?? Double(text).map(JSONValue.number)
+            {
+                return number
             }
             return .string(text)
         default: throw .value(of: id, "is neither a number nor a text")
@@ -273,6 +283,13 @@ public struct ConditionError: Error, Hashable, Sendable {
         message: "the expression cannot be used: -> gives a JSON text, which is greater than every number. "
             + "Write ->> instead, or only the member's name")
 
+    static let idWithNumber = ConditionError(
+        message: "the expression cannot be used: an id is a text, so “42” comes after “100”. "
+            + "Write CAST(id AS INTEGER) > 100 to compare numbers, or id > '100' to compare texts")
+
+    static let loneText = ConditionError(
+        message: "the expression cannot be used: it has a text in place of a comparison. Remove the quotes around it")
+
     static func noMember(_ name: String, among names: [String]) -> ConditionError {
         ConditionError(
             message: "the expression cannot be used: the state has no member “\(name)”; it has: "
@@ -282,8 +299,8 @@ public struct ConditionError: Error, Hashable, Sendable {
 
     static func textOrMember(_ name: String) -> ConditionError {
         ConditionError(
-            message: "the expression cannot be used: “\(name)” is a member of the state, but in these quotes it would "
-                + "be a text. Write the member without quotes, or compare a member with a text in single quotes")
+            message: "the expression cannot be used: “\(name)” is a column or a member, but in these quotes it would "
+                + "be a text. Write it without quotes, or compare it with a text in single quotes")
     }
 
     static func value(of id: [UInt8], _ problem: String) -> ConditionError {
