@@ -5,6 +5,11 @@ import Testing
 @testable import HoldfastCrashTesting
 
 @Suite(.queued) struct WorkloadTests {
+    @Test func `checks of a node's health are no calls`() {
+        #expect(HTTPProxy.isProbe(Array("GET /readyz HTTP/1.1\r\n".utf8)))
+        #expect(!HTTPProxy.isProbe(Array("GET /v1/entities/counter/readyz HTTP/1.1\r\n".utf8)))
+    }
+
     @Test func `the proxy finds each receipt of a batch, and none in an id`() {
         let answer =
             #"{"results":[{"body":{"reply":1,"receipt":{"shard":"counter/3","index":7,"term":1,"revision":2}}},"#

@@ -1,6 +1,7 @@
 """One table of faults, proxies and odd arguments, for which all clients must do the same."""
 
 import json
+import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -9,7 +10,21 @@ from typing import Any
 import mocks
 import pytest
 from conftest import Clients
-from drivers import A_SET, ERROR_KEY, INFINITY, NAN, NO_KEY, Call, Driver, add, batch, client, entity, kind
+from drivers import (
+    A_SET,
+    APPLICATION,
+    ERROR_KEY,
+    INFINITY,
+    NAN,
+    NO_KEY,
+    Call,
+    Driver,
+    add,
+    batch,
+    client,
+    entity,
+    kind,
+)
 from mocks import (
     LATER,
     Answer,
@@ -189,6 +204,7 @@ INVALID = {
     "NaN as the wait": add(wait=NAN),
     "an empty key": add(key=""),
     "an empty key for an erasure": entity("erase", key=""),
+    "a revision for an erasure": entity("erase", if_revision=1),
     "a key with a space at its end": add(key="k "),
     "a key with a line end": add(key="k\n"),
     "NaN as the key": add(key=NAN),
@@ -212,6 +228,8 @@ ARGUMENTS = [
          == ("0", '"0"', "wait=0", "revision=0")),
     Case("an empty key and revision 0 are sent in a batch", [ok], [batch(add(key="", if_revision=0))], [[1]],
          lambda seen: seen[0].body["requests"][0].items() >= {("key", ""), ("ifRevision", 0)}),
+    Case("a number as the key is the same text in a batch", [ok], [batch(add(key=7))], [[1]],
+         lambda seen: seen[0].body["requests"][0]["key"] == "7"),
     Case("empty texts are sent", [ok], [kind("aggregate", sum=""), kind("aggregate", where=""), entity("state", at="")],
          [1] * 3, lambda seen: [each.path.partition("?")[2] for each in seen] == ["sum=", "where=", "at="]),
     Case("an id is sent as it is", [ok], [add(id="../a b%2F?ü")], [1],
@@ -247,6 +265,18 @@ def test_case(case: Case, clients: Clients, certificate: Path) -> None:
         assert is_right, [(each.node, each.path, each.key, each.text[:200]) for each in seen]
 
     clients.each(test)
+
+
+def test_javascript_is_warned_once_of_a_misspelt_option() -> None:
+    program = """
+        import { Client } from "holdfast";
+        const counter = new Client("http://127.0.0.1:1").counter("a");
+        for (const options of [{ key: "k" }, { idempotencyKey: "k" }, { idempotencyKey: "l" }]) {
+          counter.prepare.add({ by: 1 }, options);
+        }"""
+    command = ["node", "--input-type=module", "--eval", program]
+    errors = subprocess.run(command, cwd=APPLICATION, capture_output=True, text=True, check=True).stderr
+    assert errors.count("has no effect") == errors.count("“idempotencyKey” has no effect") == 1
 
 
 def test_a_node_gets_calls_again_when_it_is_ready(clients: Clients) -> None:

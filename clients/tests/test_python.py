@@ -80,6 +80,22 @@ def test_a_cancelled_command_keeps_its_key_and_its_doubt(end: Callable[..., Awai
         asyncio.run(main(urls))
 
 
+def test_a_key_that_asyncio_has_dropped_is_not_replaced_by_a_new_one() -> None:
+    script = mocks.Script([mocks.never])
+
+    async def main(urls: list[str]) -> None:
+        async with AsyncClient(urls) as client:
+            command = asyncio.ensure_future(client.counter("a").add({"by": 1}))
+            with pytest.raises(asyncio.CancelledError) as caught:
+                await cancel(asyncio.shield(command), script)
+            command.cancel()
+            with pytest.raises(LookupError):
+                key_of(caught.value)
+
+    with mocks.running(["mock"], script) as urls:
+        asyncio.run(main(urls))
+
+
 def test_a_cancelled_batch_keeps_its_doubt() -> None:
     script = mocks.Script([mocks.never, DOWN])
 

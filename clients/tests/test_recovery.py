@@ -88,7 +88,10 @@ def test_the_corrected_service_passes(shell: Shell) -> None:
     [
         ("--run true", ["coverage"]),
         ("--run 'holdfast counter increment a; exit 3' --faults answers", ["workload", "coverage"]),
-        ("--run 'holdfast counter increment a; setsid sleep 600 & sleep 600' --faults pause --grace 1", ["workload"]),
+        ("--run 'holdfast counter increment a; setsid sleep 600 & sleep 600' --faults pause --grace 1",
+         ["workload", "coverage"]),
+        ("--run 'holdfast counter increment a; sleep 5' --faults pause,gone", ["coverage"]),
+        (f"--run 'sleep 4; {ENDLESS}' --faults pause --grace 12", []),
         (f"--run '{ENDLESS}' --faults answers --grace 6", ["coverage"]),
         (f"--run '{ENDLESS}' --faults workload --grace 6 --setting retain=2 --setting checkpoint-entries=4", []),
     ],
@@ -97,6 +100,14 @@ def test_the_verdict_names_what_has_failed(shell: Shell, options: str, failed: l
     report = shell.run(f"holdfast crash-test --nodes 1 --seconds 4 --pace 10 --seed 1 {options}")
     assert report["failed"] == failed, report
     assert eventually(lambda: not shell.leftovers())
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount small disks")
+def test_a_failed_run_keeps_the_journals_of_its_small_disks(shell: Shell) -> None:
+    report = shell.run("""holdfast crash-test --nodes 1 --faults full --run false --folder "bob's" """)
+    assert not report["passed"]
+    assert not (shell.folder / "bob's" / "disk1").is_mount()
+    assert list(shell.folder.glob("bob's/disk1/*/journal.db"))
 
 
 def test_control_c_leaves_nothing_running(shell: Shell) -> None:

@@ -33,6 +33,11 @@ package final class Lifeline: Sendable {
     /// is nothing left to undo.
     package func undoAtEnd(_ command: String) { send("undo \(command)\n") }
 
+    /// A path as one word for `undoAtEnd`; nil if it has a line break, as each command is one line.
+    package static func quoted(_ path: String) -> String? {
+        path.utf8.contains(UInt8(ascii: "\n")) ? nil : "'" + path.replacingOccurrences(of: "'", with: #"'\''"#) + "'"
+    }
+
     private func send(_ line: String) {
         writing.withLock { writing in
             if writing == nil { writing = Self.start() }
@@ -60,9 +65,7 @@ package struct TemporaryFolder: Sendable {
             FileManager.default.temporaryDirectory.appendingPathComponent(
                 "\(name)-\(UUID().uuidString.prefix(8).lowercased())"
             ).path
-        let quoted = "'" + path.replacingOccurrences(of: "'", with: #"'\''"#) + "'"
-        // The path becomes part of a line for the shell.
-        if !path.contains("\n") { Lifeline.shared.undoAtEnd("[ -e \(quoted)/over ] || rm -rf \(quoted)") }
+        if let quoted = Lifeline.quoted(path) { Lifeline.shared.undoAtEnd("[ -e \(quoted)/over ] || rm -rf \(quoted)") }
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
     }
 

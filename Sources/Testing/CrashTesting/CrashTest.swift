@@ -112,9 +112,12 @@ package final class CrashTest: Sendable {
         await fleet.endAll()
         if report.passed {
             for disk in fleet.disks { await disk.unmount() }
-        } else if !fleet.disks.isEmpty {
-            report.notes.append(
-                "the nodes' files are on file systems in memory: look at them before you unmount disk1 …")
+        } else {
+            for disk in fleet.disks {
+                do { try await disk.unmountKeepingFiles() } catch {
+                    report.notes.append("the files in \(disk.folder) could not be kept: \(error)")
+                }
+            }
         }
         return report
     }

@@ -48,7 +48,7 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Option(number: "How many nodes. Default: 3.", in: 1...9)
     var nodes = 3
 
-    @Option(help: "How long faults go on.")
+    @Option(help: "How long faults go on; with --run, from the first request on.")
     var seconds = Seconds(30)
 
     @Option(

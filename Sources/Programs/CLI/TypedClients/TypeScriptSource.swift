@@ -77,11 +77,11 @@ struct TypeScriptSource {
             """
               /** Its events up to now, after a revision or from the first one on. */
               \(names.claim("events"))(options: { after?: number } = {}): AsyncIterableIterator<Recorded<\(type(kind.event))>> {
-                return this._events(options.after);
+                return this._events(options);
               }
               /** Erases its state and events on all nodes. */
               \(names.claim("erase"))(options: { key?: string } = {}): Promise<Erased> {
-                return this._erase(options.key);
+                return this._erase(options);
               }
             """)
         return lines + ["}"]

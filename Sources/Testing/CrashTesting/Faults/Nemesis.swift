@@ -28,7 +28,7 @@ final class Nemesis {
     func run() async -> CrashTestReport {
         let begin = test.now
         report.timeline.begin = begin
-        report.notes = [Fault.full, .netns].filter(settings.faults.contains).compactMap(skipNote)
+        report.notes = Fault.allCases.filter(settings.faults.contains).compactMap(skipNote)
         do { try await followPlan(from: begin) } catch { test.fail("\(error)") }
         report.seconds = Double(test.now - begin) / 1e9
         for record in report.records { report.faults[record.fault.rawValue, default: 0] += 1 }
@@ -43,21 +43,30 @@ final class Nemesis {
         return report
     }
 
-    /// Why a fault is not possible on this machine; nil if it is.
+    /// Why a fault is not possible in this run; nil if it is.
     private func skipNote(_ fault: Fault) -> String? {
         switch fault {
         case .full where fleet.disks.isEmpty: "full: skipped, as this user cannot mount a file system here"
         case .netns where fleet.network == nil:
             "netns: skipped, as this user cannot make network namespaces here, or `ip` is not installed"
+        case .flip, .old, .gone:
+            settings.nodes < 3 ? "\(fault): skipped, as it takes three nodes to survive the loss of one's files" : nil
         default: nil
         }
     }
 
-    private func followPlan(from begin: Int64) async throws {
+    private func followPlan(from start: Int64) async throws {
+        var begin = start
         var plan = NemesisPlan(settings)
         var generator = RandomGenerator(seed: ~settings.seed)
         var isFinalized = settings.earlierProgram == nil
-        try await test.workload?.start()
+        if let workload = test.workload {
+            try await workload.start()
+            // A service that is slow to start must not use up the time for faults.
+            if await workload.waitUntilActive(within: max(settings.duration, workload.settings.grace)) {
+                begin = test.now
+            }
+        }
         while true {
             var step = plan.next()
             await test.workload?.waitUntilActive(within: settings.duration - .nanoseconds(test.now - begin))
@@ -78,8 +87,10 @@ final class Nemesis {
             for victim in step.victims { await fleet.useSeeds(Bool.random(using: &generator), for: victim) }
             record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
             for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
+            let activity = await test.workload?.activity()
             try await cause(step)
             guard record.hasHappened else { continue }
+            if let activity { await test.workload?.noteFault(after: activity) }
             record.endedAt = test.now
             record.restartedAt = min(record.restartedAt, test.now)
             report.records.append(record)

@@ -112,10 +112,10 @@ struct SmallDisk: Sendable {
     /// Mounts a file system in memory at `folder`. Nil if this user or machine cannot.
     static func mount(at folder: String) async -> SmallDisk? {
         #if os(Linux)
-            guard geteuid() == 0 else { return nil }
+            guard geteuid() == 0, let quoted = Lifeline.quoted(folder) else { return nil }
             do {
                 try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-                Lifeline.shared.undoAtEnd("umount -l '\(folder)'")
+                Lifeline.shared.undoAtEnd("umount -l \(quoted)")
                 let arguments = ["-t", "tmpfs", "-o", "size=\(bytes),mode=700", "tmpfs", folder]
                 return try await runTool("mount", arguments) ? SmallDisk(folder: folder) : nil
             } catch {
@@ -127,6 +127,16 @@ struct SmallDisk: Sendable {
     }
 
     func unmount() async { _ = try? await runTool("umount", ["-l", folder]) }
+
+    /// Unmounts it, and leaves a copy of its files in the folder.
+    func unmountKeepingFiles() async throws {
+        let (files, copy) = (FileManager.default, folder + ".copy")
+        free()
+        try files.copyItem(atPath: folder, toPath: copy)
+        await unmount()
+        try files.removeItem(atPath: folder)
+        try files.moveItem(atPath: copy, toPath: folder)
+    }
 
     /// Writes until there is no room for another byte.
     func fill() {

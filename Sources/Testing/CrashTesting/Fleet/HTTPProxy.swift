@@ -106,12 +106,13 @@ final class HTTPProxy: Sendable {
             guard poll(&files, 2, 50 * Self.tickMilliseconds) > 0 else { continue }
             if files[0].revents != 0 {
                 guard let bytes = receive(caller) else {
-                    // The caller may still wait for its answer.
+                    // The caller has usually given up, but may still wait for its answer.
+                    endCall(isAnswered: false)
                     shutdown(node, Int32(SHUT_WR))
                     files[0].fd = -1
                     continue
                 }
-                if began == nil, !bytes.isEmpty { began = .now }
+                if began == nil, !bytes.isEmpty, !Self.isProbe(bytes) { began = .now }
                 guard writeAll(bytes, to: node) else { break }
             }
             guard files[1].revents != 0 else { continue }
@@ -123,14 +124,17 @@ final class HTTPProxy: Sendable {
                 if isDropped { record.answersDropped += 1 }
             }
             guard !isDropped, writeAll(bytes, to: caller) else { break }
-            // A caller that has closed its end has usually given up.
-            if let status = Self.status(of: bytes), status != 100 {
-                endCall(isAnswered: status < 500 && files[0].fd >= 0)
-            }
+            if let status = Self.status(of: bytes), status != 100 { endCall(isAnswered: status < 500) }
         }
         endCall(isAnswered: false)
         close(caller)
         close(node)
+    }
+
+    /// Clients ask for a node's health while a call waits. These answers would hide how long it has waited.
+    static func isProbe(_ request: [UInt8]) -> Bool {
+        let words = request.prefix(20).split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "?") }
+        return words.count > 1 && ["/readyz", "/healthz", "/metrics"].contains { words[1].elementsEqual($0.utf8) }
     }
 
     private static func status(of answer: [UInt8]) -> Int? {

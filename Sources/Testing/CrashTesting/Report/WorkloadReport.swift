@@ -7,6 +7,8 @@ struct WorkloadReport: Encodable, Sendable {
     var requestsFailed: Int
     /// The distinct receipts in HTTP answers. Each was looked up in the journals.
     var receipts: Int
+    /// Whether it has sent something during or after a fault.
+    var hasMetFault = true
     var commands = 0
 }
 
@@ -24,6 +26,8 @@ extension CrashTestReport {
         } else if faults.isEmpty {
             failures.append(
                 ("coverage", "no fault happened. Let the workload run longer, or raise --pace or --seconds"))
+        } else if !workload.hasMetFault {
+            failures.append(("coverage", "the workload sent nothing once the faults had begun. Let it send for longer"))
         }
         return failures
     }

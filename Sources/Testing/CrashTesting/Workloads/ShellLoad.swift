@@ -6,6 +6,7 @@ package struct ShellLoad: CrashLoad {
     /// Waiting for expiries would reset the counters that the check reads.
     package let waitsForWork = false
     private var result: CommandResult?
+    private var hasMetFault = false
     private var record = HTTPProxy.Record()
 
     package init() {}
@@ -14,6 +15,7 @@ package struct ShellLoad: CrashLoad {
         // Faults end when the workload does.
         while !test.isEnding { try? await Task.sleep(for: .milliseconds(10)) }
         result = await test.workload?.finish()
+        hasMetFault = await test.workload?.hasMetFault() ?? false
         record = test.fleet.proxy?.record ?? record
     }
 
@@ -28,7 +30,7 @@ package struct ShellLoad: CrashLoad {
         report.operationsPerSecond = report.seconds > 0 ? Double(report.operations) / report.seconds : 0
         report.workload = WorkloadReport(
             command: workload.settings.command, run: result, requestsFailed: record.calls.count - report.operations,
-            receipts: record.receipts.count)
+            receipts: record.receipts.count, hasMetFault: hasMetFault)
         var journals = try WorkloadProof(folders: folders, receipts: record.receipts)
         // Each replica overwrites erased entities in its own time.
         if journals.findings.count > 0, journals.hasBlankEntries {

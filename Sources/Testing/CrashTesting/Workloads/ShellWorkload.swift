@@ -25,6 +25,7 @@ actor ShellWorkload {
     private var job: ShellJob?
     /// `activity` when the job was started.
     private var activityAtStart: Int64 = 0
+    private var activityAtFirstFault: Int64?
 
     /// How long a command may take to end after SIGTERM.
     private static let stopPatience = Duration.seconds(5)
@@ -42,11 +43,21 @@ actor ShellWorkload {
     }
 
     /// Waits until it has sent something since its start, or has ended. A fault before that would test nothing.
-    func waitUntilActive(within limit: Duration) async {
+    @discardableResult
+    func waitUntilActive(within limit: Duration) async -> Bool {
         let before = activityAtStart
-        _ = await waitUntil(within: limit, every: .milliseconds(50)) { @Sendable in
+        return await waitUntil(within: limit, every: .milliseconds(50)) { @Sendable in
             await self.hasEnded ? true : await self.activity() != before
         }
+    }
+
+    /// - Parameter activity: that of just before the fault.
+    func noteFault(after activity: Int64) { activityAtFirstFault = activityAtFirstFault ?? activity }
+
+    /// Whether it has sent something since the first fault began.
+    func hasMetFault() async -> Bool {
+        guard let activityAtFirstFault else { return false }
+        return await activity() != activityAtFirstFault
     }
 
     /// `kill -9` of all its processes.
@@ -109,7 +120,7 @@ actor ShellWorkload {
     }
 
     /// Changes with each request over HTTP, and with each command of a native client.
-    private func activity() async -> Int64 {
+    func activity() async -> Int64 {
         let positions = await fleet.folders.map { (try? JournalScan(folder: $0).lastCommandPosition()) ?? 0 }
         return positions.reduce(Int64(fleet.proxy?.callCount ?? 0), +)
     }

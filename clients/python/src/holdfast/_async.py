@@ -41,13 +41,19 @@ _Entity = TypeVar("_Entity")
 _Event = TypeVar("_Event")
 
 
-def key_of(error: BaseException) -> str | None:
+def key_of(error: BaseException) -> str:
     """The key of the command that was cancelled, from its `CancelledError` or from the `TimeoutError` of asyncio.
 
-    The command may have taken effect: send it again under this key. None if no command with a key was under way.
+    The command may have taken effect: send it again under this key. Raises `LookupError` if the error has no key, as
+    when the command ran in a task of its own. A retry under a new key could then count twice.
     """
     cancellation = error.__cause__ if isinstance(error, TimeoutError) else error
     key: str | None = getattr(cancellation, "holdfast_key", None)
+    if key is None:
+        raise LookupError(
+            "this error has no key, but a command may have taken effect. asyncio loses the key of a command in another"
+            " task, as with gather, shield or TaskGroup: choose the key before the call, and pass it as key="
+        ) from error
     return key
 
 
