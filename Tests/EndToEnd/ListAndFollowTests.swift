@@ -188,7 +188,7 @@ extension EndToEnd {
                     (["counter", "increment", "a", "--if-revision", "0"], 65),
                     (["counter", "increment", "a", "--if-revision", "1"], 0),
                     (["entity", "send", "counter", "a", "increment", #"{"by": 1}"#, "--if-revision", "1"], 65),
-                    (["entity", "list", "counter", "--where", "balance < 1"], 64), (["entity", "list", "nothing"], 66),
+                    (["entity", "list", "counter", "--where", "balanse < 1"], 64), (["entity", "list", "nothing"], 66),
                     (["entity", "list", "counter", "--after", "x"], 64),
                     (["entity", "ask", "counter", "a", "nothing"], 66),
                     (["entity", "ask", "counter", "a", "balance", "?{}"], 64),
