@@ -621,6 +621,17 @@ function within(name: string, value: number, least: number, most: number): numbe
   return Number(value);
 }
 
+const warnedOptions = new globalThis.Set<string>();
+
+/** Without a type checker, a misspelt option is dropped. It is no error, as callers may pass objects with other members. */
+function checkOptions(options: object, known: readonly string[]): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || known.includes(name) || warnedOptions.has(name)) continue;
+    warnedOptions.add(name);
+    console.warn(`holdfast: the option “${name}” has no effect; this call takes ${known.join(", ")}`);
+  }
+}
+
 /** A missing value must not become the id or key "undefined", which all such calls would share. */
 function requireText(name: string, value: unknown): void {
   if (typeof value === "string" || typeof value === "bigint" || Number.isFinite(value)) return;
@@ -667,6 +678,7 @@ export class Cluster {
 
   /** `urls`: a list, or one text with commas between them. */
   constructor(urls: string | string[], options: ClusterOptions = {}) {
+    checkOptions(options, ["token", "timeoutMilliseconds", "batchCountMax", "batchBytesMax"]);
     this._caller = new _Caller(urls, options);
   }
 
@@ -693,6 +705,7 @@ export class Entity<State> {
 
   /** Its current state, or that at an earlier revision or time. */
   state(options: AskOptions & { revision?: number; at?: Date | string } = {}): Promise<Snapshot<State>> {
+    checkOptions(options, ["revision", "at", "isLocal"]);
     const { revision, isLocal } = options;
     const at = options.at instanceof Date ? options.at.toISOString() : options.at;
     const path = this._path + search({ revision, at, consistency: isLocal ? "local" : undefined });
@@ -701,6 +714,7 @@ export class Entity<State> {
 
   private _command(name: string, options: SendOptions): _Command {
     if (typeof options !== "object") throw new TypeError(`the options of “${name}” are an object, as { key }, not ${options}`);
+    checkOptions(options, ["key", "ifRevision", "waitSeconds"]);
     if (options.ifRevision === null || Number.isNaN(options.ifRevision)) throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
     const key = options.key ?? newKey();
     requireText("a key", key);
@@ -717,7 +731,9 @@ export class Entity<State> {
     return receiptOf(await this._caller.perform(request, command));
   }
 
-  protected async _ask<Reply>(name: string, body: unknown, { isLocal }: AskOptions): Promise<Reply> {
+  protected async _ask<Reply>(name: string, body: unknown, options: AskOptions): Promise<Reply> {
+    checkOptions(options, ["isLocal"]);
+    const { isLocal } = options;
     const path = `${this._path}/${name}${isLocal ? "?consistency=local" : ""}`;
     return (await this._caller.perform({ method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal })).reply;
   }
@@ -725,7 +741,7 @@ export class Entity<State> {
   protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
     const command = this._command(name, options);
     if (options.waitSeconds !== undefined) throw new TypeError("the commands of a batch do not wait: leave out waitSeconds");
-    const _text = encoded({ kind: this._kind, id: this._id, command: name, payload, key: command.key, ifRevision: options.ifRevision });
+    const _text = encoded({ kind: this._kind, id: this._id, command: name, payload, key: command.key?.toString(), ifRevision: options.ifRevision });
     return { key: command.key, _text, _result: receiptOf, _command: command };
   }
 
@@ -733,8 +749,9 @@ export class Entity<State> {
     return { _text: encoded({ kind: this._kind, id: this._id, query, payload }), _result: (answer) => answer.reply };
   }
 
-  protected async *_events(after = 0): AsyncIterableIterator<any> {
-    for (;;) {
+  protected async *_events(options: { after?: number }): AsyncIterableIterator<any> {
+    checkOptions(options, ["after"]);
+    for (let { after = 0 } = options; ; ) {
       const page = await this._caller.perform({ method: "GET", path: `${this._path}/events${search({ after, limit: 1_024 })}`, member: "events" });
       yield* page.events;
       if (!page.more) return;
@@ -743,8 +760,11 @@ export class Entity<State> {
     }
   }
 
-  protected async _erase(key?: string): Promise<Erased> {
-    const command = this._command("erase", { key });
+  protected async _erase(options: SendOptions): Promise<Erased> {
+    // Dropping it would erase what the caller has not seen.
+    if (options.ifRevision !== undefined) throw new TypeError("an erasure takes no ifRevision; nothing was sent");
+    checkOptions(options, ["key"]);
+    const command = this._command("erase", { key: options.key });
     return this._caller.perform({ method: "DELETE", path: this._path, member: "receipt", fields: keyField(command) }, command);
   }
 }
@@ -778,12 +798,14 @@ function kindOf<Item, State, Event>(cluster: Cluster, name: string, entity: new 
   }
 
   function feed(after: string | undefined, options: FeedOptions): _Request {
+    checkOptions(options, ["after", "types"]);
     const type = options.types ?? [];
     if (!Array.isArray(type)) throw new TypeError(`types must be a list, as ["${type}"]`);
     return { method: "POST", path: `/v1/events/${name}`, body: encoded({ after: after ?? null, type, limit: 1_024 }) };
   }
 
   async function* select(value: string | undefined, options: _ListOptions = {}): AsyncIterableIterator<Listed<any>> {
+    checkOptions(options, [..._filters, "orderBy", "limit"]);
     if (options.orderBy && options.limit === undefined) throw new RangeError("orderBy needs a limit, of at most 1,024");
     let left = within("limit", options.limit ?? Infinity, 0, Infinity);
     for (let after: string | undefined; left > 0; ) {
@@ -797,6 +819,7 @@ function kindOf<Item, State, Event>(cluster: Cluster, name: string, entity: new 
   }
 
   async function aggregate(options: _Filters & { sum?: string; min?: string; max?: string } = {}): Promise<Aggregated> {
+    checkOptions(options, [..._filters, "sum", "min", "max"]);
     const choices = { ...filters(options), sum: options.sum, min: options.min, max: options.max };
     const aggregated = await scan(`/v1/aggregates/${name}${search(choices)}`, "count");
     if (!Number.isSafeInteger(aggregated.sum ?? 0)) throw new RangeError(`the sum is about ${aggregated.sum}, and JavaScript rounds integers beyond 2^53: add up fewer entities`);
@@ -923,11 +946,11 @@ export class Counter extends Entity<CounterState> {
   }
   /** Its events up to now, after a revision or from the first one on. */
   events(options: { after?: number } = {}): AsyncIterableIterator<Recorded<CounterEvent>> {
-    return this._events(options.after);
+    return this._events(options);
   }
   /** Erases its state and events on all nodes. */
   erase(options: { key?: string } = {}): Promise<Erased> {
-    return this._erase(options.key);
+    return this._erase(options);
   }
 }
 

@@ -765,7 +765,8 @@ class _Preparer:
 
     def _send(self, name: str, body: Any, key: str | None, if_revision: int | None) -> Prepared[Receipt[Any]]:
         command = self._requests.command(key)
-        options = {"key": command.key, "ifRevision": if_revision}
+        sent_key = str(command.key) if isinstance(command.key, int) else command.key
+        options = {"key": sent_key, "ifRevision": if_revision}
         request = {**self._target, "command": name, "payload": {} if body is None else body}
         request |= {option: value for option, value in options.items() if value is not None}
         return Prepared(command.key, _encoded(request), _receipt, command)
