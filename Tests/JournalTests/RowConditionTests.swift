@@ -1,3 +1,4 @@
+import HoldfastJSON
 import TestSupport
 import Testing
 
