@@ -131,6 +131,22 @@ import Testing
         }
     }
 
+    @Test func `a search that takes longer than a request still leads to its erasure`() throws {
+        try send("sold")
+        let request = question(try erasure())
+        var waiting: [(engine: Engine, read: JournalRead)] = []
+        cluster.performs = { engine, outputs in
+            waiting += outputs.reads.map { (engine, $0) }
+            return false
+        }
+        _ = cluster.ask(request)
+        try cluster.pass(.seconds(8))
+        let (owner, read) = try #require(waiting.first)
+        owner.tracesRead(read.token, .init(through: read.through.rawValue, entries: [], keys: [], first: .zero))
+        try cluster.pass(.seconds(1))
+        #expect(cluster.engines.allSatisfy { $0.replica(GroupID(1))?.shard?.origin(of: entity) == 2 })
+    }
+
     @Test func `a stream of erasures shares checkpoints, and a single one does not wait`() {
         var checkpoints = Checkpoints(written: .zero)
         checkpoints.noteErasures(count: 1, now: .zero)

@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test func `an erasure takes effect only at the expected revision`() async throws {
-        try await GatewayStage.runNode { address in
+        try await GatewayStage.runNode { (address) async throws in
             func erase(_ path: String, _ fields: String...) async throws -> Int {
                 try await HTTPAnswer.to("DELETE", "/v1/entities/counter" + path, fields, at: address).status
             }

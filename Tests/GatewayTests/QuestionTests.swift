@@ -85,6 +85,17 @@ import Testing
         }
     }
 
+    @Test func `an empty filter has no effect, and the answer says so`() async throws {
+        try await run { (ask) async throws in
+            #expect(
+                try await ask("GET", "aggregates/counter?prefix=&where=").body
+                    == #"{"count":4,"note":"empty, and without effect: where, prefix"}"#)
+            #expect(
+                try await ask("GET", "entities/counter?order-by=").json["note"]?.string?.hasSuffix("order-by") == true)
+            #expect(try await ask("GET", "entities/counter").json["note"] == nil)
+        }
+    }
+
     @Test func `erasing many needs a filter and the right count`() async throws {
         try await run { (ask) async throws in
             for (query, status) in [

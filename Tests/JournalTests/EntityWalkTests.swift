@@ -115,6 +115,9 @@ import Testing
         }
         #expect(message(where: "n > 0 AND state->>'m' > 1", members: nil) == nil)
         #expect(message(where: "m > 1", members: nil) != nil)
+        for condition in ["n < '10'", #"state->>'n' = "1""#, "revision > '5'"] {
+            #expect(message(where: condition, members: members)?.contains("is a number") == true, "\(condition)")
+        }
     }
 
     @Test func `a value in double quotes is the member`() throws {

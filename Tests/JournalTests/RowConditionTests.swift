@@ -1,4 +1,5 @@
 import HoldfastJSON
+import HoldfastProtocol
 import TestSupport
 import Testing
 
@@ -97,7 +98,7 @@ import Testing
         "state->'balance' NOT BETWEEN 0 AND 100", "state->'items'->0 IN (1, 2)",
     ])
     func `a JSON text is not compared with a number`(expression: String) {
-        #expect(throws: ConditionError.jsonWithNumber) { try holds(expression) }
+        #expect(throws: ConditionError(.jsonWithNumber)) { try holds(expression) }
     }
 
     @Test func `a number in JSON text is ranked as a number`() throws {
@@ -115,14 +116,37 @@ import Testing
             let result = try RowCondition(expression).holds(id: Array("42".utf8), revision: 1, state: nil)
             #expect(result == expected, "\(expression)")
         }
-        for expression in ["id > 100", "100 <= id", #""id" BETWEEN 1 AND 9"#] {
-            #expect(throws: ConditionError.idWithNumber, "\(expression)") { try holds(expression) }
+        for expression in [
+            "id > 100", "100 <= id", #""id" BETWEEN 1 AND 9"#, "id NOT IN (7, 00501)", "id != +49", "2026-12-01 = id",
+        ] {
+            #expect(throws: ConditionError(.idWithNumber), "\(expression)") { try holds(expression) }
         }
     }
 
-    @Test(arguments: ["'balance > 100'", #"revision > 0 AND NOT ("balance > 100")"#])
-    func `a condition in quotes is refused`(expression: String) {
-        #expect(throws: ConditionError.loneText) { try holds(expression) }
+    @Test(arguments: ["'balance > 100'", #"revision > 0 AND NOT ("balance > 100")"#, "balance = 5 OR 50"])
+    func `a constant in place of a comparison is refused`(expression: String) {
+        #expect(throws: ConditionError.loneConstant) { try holds(expression) }
+        #expect(throws: ConditionError.loneConstant) { try RowCondition(value: expression) }
+    }
+
+    @Test(arguments: ["substr(id, -5, 2) != 12", "25 < (lower(id))", "substr(id, 6) >= 2026-12-01", "state > 100"])
+    func `a text is not compared with a number`(expression: String) {
+        #expect(throws: ConditionError(.textWithNumber)) { try holds(expression) }
+    }
+
+    @Test(arguments: ["0 < balance < 10", "balance < 10 || balance > 100", "id > '' AND (balance > 1 & balance < 9)"])
+    func `comparisons in a row are refused`(expression: String) {
+        #expect(throws: ConditionError(.chainedComparisons)) { try holds(expression) }
+    }
+
+    @Test(arguments: [
+        "1 AND balance = 5 OR 0", "(balance > 1) = (revision > 1)", "iif(balance > 1, revision > 1, revision < 1)",
+        "CASE WHEN balance > 9 THEN revision < 1 ELSE revision > 1 END = 1", "balance BETWEEN 1 AND 9",
+        "substr(id, 1, 1) != 1 || 'x'", "substr(id, 1, 1) + 0 = 0", "CAST(substr(id, 2) AS INTEGER) = 0",
+        "length(trim(id)) = 5", "id != 2 * length(id)", "id IN ('alice', -5)", "length(id) - 5 != id",
+    ])
+    func `what only resembles a mistake is evaluated`(expression: String) throws {
+        #expect(try holds(expression))
     }
 
     @Test func `functions whose cost is counted give SQLite's results`() throws {

@@ -186,6 +186,15 @@ extension CheckedFile {
         #expect(padded.notes.contains { $0.contains("more cells than the header") })
     }
 
+    @Test func `files that were joined may spell their header differently, but not keep their totals`() throws {
+        #expect(try read("id,by\na,1\nID,By\nb,2\n").count == 2)
+        #expect(message { try read("id,by\na,3\nTotal,3\nid,by\nb,1\n") }.contains("line 3: “Total” looks like"))
+    }
+
+    @Test func `an address in quotes is one cell`() throws {
+        #expect(try read("id,by,address\na,1,\"Flat 2\nBaker Street, 221\nLondon\"\n").count == 1)
+    }
+
     @Test func `an overlong line is refused without reading the rest of the file`() {
         var lines = TextLines { [UInt8](repeating: 0x61, count: 1 << 18) }
         #expect(throws: FileFlaw.self) { try lines.next() }

@@ -180,6 +180,18 @@ extension FileLoad.Options {
         }
     }
 
+    @Test func `a log goes on growing past the lines that every day begins with`() async throws {
+        func log(_ day: Int, calls: Int) -> String {
+            "time,id,by\n" + (1...calls).map { "\(day)T\($0),a,1\n" }.joined()
+        }
+        try await run { (it) async throws in
+            for (day, calls) in [(1, 150), (2, 50), (2, 120), (2, 200)] {
+                try await it.load(log(day, calls: calls), with: .init(hasGrown: true))
+            }
+            #expect(try await it.balance() == 350)
+        }
+    }
+
     @Test func `a killed load is completed while the keys are remembered`() async throws {
         try await run { (it) async throws in
             try await it.crash(file(1...25), sent: 4)

@@ -17,6 +17,8 @@ import pytest
 PAGE = (Path(__file__).parents[1] / "test-recovery.md").read_text()
 SERVICE, CORRECTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 CHECK, FIND_THE_BUG, PROVE_THE_FIX = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+WINDOWS = "for n in $(seq 400); do echo c$n,1,$((n / 10 + 1)); done | sed 1iid,by,expiresIn"
+WINDOWS += " | holdfast entity load counter add -"
 ENDLESS = "while :; do holdfast counter increment a; sleep 0.2; done"
 
 
@@ -88,11 +90,13 @@ def test_the_corrected_service_passes(shell: Shell) -> None:
     [
         ("--run true", ["coverage"]),
         ("--run 'holdfast counter increment a; exit 3' --faults answers", ["workload", "coverage"]),
-        ("--run 'holdfast counter increment a; setsid sleep 600 & sleep 600' --faults pause --grace 1",
+        ("--run 'holdfast counter increment a; env -i setsid sleep 600 & sleep 600' --faults pause --grace 1",
          ["workload", "coverage"]),
         ("--run 'holdfast counter increment a; sleep 5' --faults pause,gone", ["coverage"]),
         (f"--run 'sleep 4; {ENDLESS}' --faults pause --grace 12", []),
         (f"--run '{ENDLESS}' --faults answers --grace 6", ["coverage"]),
+        (f"--run '{ENDLESS.replace(' a;', ' a --max 0;')}' --faults pause --grace 6", ["coverage"]),
+        (f"--run 'trap \"exit 3\" TERM; {ENDLESS}' --faults pause --grace 6", ["workload"]),
         (f"--run '{ENDLESS}' --faults workload --grace 6 --setting retain=2 --setting checkpoint-entries=4", []),
     ],
 )
@@ -102,12 +106,25 @@ def test_the_verdict_names_what_has_failed(shell: Shell, options: str, failed: l
     assert eventually(lambda: not shell.leftovers())
 
 
+def test_expiries_are_neither_a_sign_of_life_nor_a_fault_of_the_journals(shell: Shell) -> None:
+    report = shell.run(f"holdfast crash-test --seconds 8 --grace 4 --faults pause --run '{WINDOWS}; sleep 600'")
+    assert "workload" in report["failed"] and "journals" not in report["failed"], report
+    assert report["workload"]["commands"] == 400
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount small disks")
 def test_a_failed_run_keeps_the_journals_of_its_small_disks(shell: Shell) -> None:
     report = shell.run("""holdfast crash-test --nodes 1 --faults full --run false --folder "bob's" """)
     assert not report["passed"]
     assert not (shell.folder / "bob's" / "disk1").is_mount()
     assert list(shell.folder.glob("bob's/disk1/*/journal.db"))
+
+
+def test_the_nodes_of_a_fixture_end_with_their_tests(shell: Shell) -> None:
+    program = "import os, holdfast.testing as t\nwith t.LocalCluster('data', nodes=1): os.kill(os.getpid(), 9)"
+    ended = subprocess.run([sys.executable, "-c", program], cwd=shell.folder, env=shell.environment, check=False)
+    assert ended.returncode == -signal.SIGKILL
+    assert eventually(lambda: not shell.leftovers())
 
 
 def test_control_c_leaves_nothing_running(shell: Shell) -> None:

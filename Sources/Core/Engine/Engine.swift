@@ -364,7 +364,10 @@ extension Engine {
     private func expireRequests() {
         let oldest = now - settings.requestTimeout
         for pending in crashGuard.tick(now: now, oldest: oldest) { reject(pending, .untried) }
-        if !reads.isEmpty { abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < oldest } }
+        if !reads.isEmpty {
+            let oldestErasure = now - settings.erasureSearchTimeout
+            abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < ($0.isErasure ? oldestErasure : oldest) }
+        }
         for id in forwarded.ids(where: { $0.arrived < oldest }) {
             guard let item = forwarded.take(id) else { continue }
             router.missed(item.group, at: item.to, now: now)

@@ -38,6 +38,8 @@ public struct EngineSettings: Sendable {
     public var impairmentInterval: Span = .milliseconds(500)
     /// A request without a leader, or whose entry has not committed, is answered after this long.
     public var requestTimeout: Span = .seconds(5)
+    /// How long the journal may search for the entries and keys of an entity that is to be erased.
+    var erasureSearchTimeout: Span { max(requestTimeout, .seconds(60)) }
     /// A message between entities that failed is sent again after this pause, which doubles up to `workPauseMax`.
     public var workPause: Span = .milliseconds(50)
     /// The longest pause between two attempts of a message or effect.

@@ -2,21 +2,28 @@ internal import Foundation
 
 /// A shell command, with everything that it starts. Nothing of it outlives this process; see `Lifeline`.
 ///
-/// Programs such as `timeout` and daemons leave the process group. On Linux they are found by a variable that they inherit.
+/// Programs such as `timeout` and daemons leave the process group. On Linux they are found by a mark that they inherit
+/// even without their environment: a random limit on file locks, which the kernel no longer enforces.
 package struct ShellJob: Sendable {
     private let shell: ChildProcess
-    /// `NAME=VALUE`, as in the environment of the job's processes.
-    private let mark: String
+    private let mark = UInt64.random(in: 1 << 60..<1 << 62)
 
     /// - Parameter logFile: its output and errors are appended there.
     package init(_ command: String, environment: [String: String], logFile: String) throws(ChildError) {
-        let (name, value) = ("CRASH_TEST_JOB", UUID().uuidString)
-        mark = "\(name)=\(value)"
         Lifeline.shared.undoAtEnd(
-            "for f in $(grep -lsxz \(mark) /proc/[0-9]*/environ); do f=${f#/proc/}; kill -9 ${f%/*}; done")
+            "for f in $(grep -lsw \(mark) /proc/[0-9]*/limits); do f=${f#/proc/}; kill -9 ${f%/*}; done")
         var launch = ChildProcess.Launch(
             executable: "/bin/sh", arguments: ["-c", #"exec /bin/sh -c "$0" >&2"#, command], errorFile: logFile)
-        launch.environment = environment.merging([name: value]) { $1 }
+        launch.environment = environment
+        #if canImport(Glibc)
+            // Any child that starts meanwhile would get the mark too, so callers start one at a time.
+            let resource = __rlimit_resource_t(__RLIMIT_LOCKS.rawValue)
+            var own = rlimit()
+            getrlimit(resource, &own)
+            var marked = rlimit(rlim_cur: rlim_t(mark), rlim_max: own.rlim_max)
+            setrlimit(resource, &marked)
+            defer { setrlimit(resource, &own) }
+        #endif
         shell = try ChildProcess.start(launch)
     }
 
@@ -50,11 +57,11 @@ package struct ShellJob: Sendable {
     private func markedProcesses() -> [pid_t] {
         let all = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
         return all.compactMap { pid_t($0) }.filter { pid in
-            guard let file = FileHandle(forReadingAtPath: "/proc/\(pid)/environ") else { return false }
+            guard let file = FileHandle(forReadingAtPath: "/proc/\(pid)/limits") else { return false }
             defer { try? file.close() }
-            var variables = Data()
-            while let part = try? file.read(upToCount: 1 << 16), !part.isEmpty { variables += part }
-            return variables.range(of: Data(mark.utf8)) != nil
+            let isMarked = (try? file.read(upToCount: 1 << 12))?.range(of: Data(" \(mark) ".utf8)) != nil
+            // A process that has ended keeps its limits until it is reaped, but not its program.
+            return isMarked && (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\(pid)/exe")) != nil
         }
     }
 }

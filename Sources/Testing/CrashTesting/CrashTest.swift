@@ -160,7 +160,7 @@ package final class CrashTest: Sendable {
         if load.waitsForWork { await waitForWork() }
         await load.readAll(in: self)
         let folders = await fleet.folders
-        await waitForCommits(in: folders)
+        await waitForCommits(in: folders, areLogsStill: load.waitsForWork)
         for client in clients { await client.close() }
 
         progress("checking answers and journals")
@@ -268,13 +268,35 @@ package final class CrashTest: Sendable {
     }
 
     /// The files must show within seconds that everything is committed.
-    private func waitForCommits(in folders: [String]) async {
+    /// - Parameter areLogsStill: false if timers may go on appending. Then only what is there now must be committed.
+    private func waitForCommits(in folders: [String], areLogsStill: Bool) async {
         var difference: String?
+        var ends: [UInt32: Int64]?
         _ = await waitUntil(within: .seconds(10), every: .milliseconds(100)) {
-            difference = Self.differenceOfCommits(folders)
+            difference = areLogsStill ? Self.differenceOfCommits(folders) : Self.missingCommit(folders, &ends)
             return difference == nil
         }
         if let difference { fail(difference) }
+    }
+
+    /// - Parameter ends: each group's last entry on any node; set by the first call that can read all files.
+    private static func missingCommit(_ folders: [String], _ ends: inout [UInt32: Int64]?) -> String? {
+        var replicas: [(node: Int, group: JournalScan.Group, last: Int64)] = []
+        do throws(ChildError) {
+            for (position, folder) in folders.enumerated() {
+                let scan = try JournalScan(folder: folder)
+                let last = try scan.lastEntries()
+                for group in try scan.groups() { replicas.append((position, group, last[group.replica] ?? 0)) }
+            }
+        } catch {
+            return "\(error)"
+        }
+        let wanted = ends ?? Dictionary(replicas.map { ($0.group.group, $0.last) }, uniquingKeysWith: max)
+        ends = wanted
+        return replicas.first { $0.group.commit < wanted[$0.group.group, default: 0] }.map { node, group, _ in
+            "\(group.shard): the file of node\(node + 1) shows that \(group.commit) is committed, "
+                + "and there were entries up to \(wanted[group.group, default: 0])"
+        }
     }
 
     private static func differenceOfCommits(_ folders: [String]) -> String? {

@@ -59,12 +59,13 @@ struct JournalScan {
         return last
     }
 
-    /// The row of the newest command of any shard; 0 if there is none.
+    /// The row of the newest command with a request id, which those of timers lack; 0 if there is none.
     func lastCommandPosition() throws(ChildError) -> Int64 {
         var position: Int64 = 0
         try file.run(
             """
             SELECT position FROM journal WHERE entity <> '' AND replica IN (SELECT replica FROM groups WHERE kind <> '')
+              AND (request_key IS NOT NULL OR session_client IS NOT NULL)
             ORDER BY position DESC LIMIT 1
             """
         ) { position = $0.integer(0) }

@@ -53,6 +53,8 @@ struct JournalReads {
 
     func contains(_ token: UInt64) -> Bool { byToken[token] != nil }
 
+    mutating func markAsErasure(_ token: UInt64) { byToken[token]?.isErasure = true }
+
     /// Restarts the read's time limit.
     mutating func renew(_ token: UInt64, now: Instant) { byToken[token]?.begun = now }
 
@@ -75,6 +77,8 @@ struct OpenRead {
     var isInquiry = false
     /// The answer is a page of `StateDigests`, which must not have `Digest.ordered`.
     var dropsOrder = false
+    /// An erasure follows it. That may outlast a request, and a retry would start over, so it has more time.
+    var isErasure = false
 }
 
 /// The entities whose commits the shell wants reported.

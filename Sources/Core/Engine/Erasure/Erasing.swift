@@ -70,6 +70,7 @@ extension Engine {
         let pepper = replica.shard!.erasurePepper(orElse: salt())
         let token = read(.traces(of: entity), of: replica, for: pending.origin, pepper: pepper)
         reads.searches.add(search, as: token)
+        reads.markAsErasure(token)
     }
 
     /// Answers or queues the request if it needs no erasure, or cannot have one now.
@@ -115,6 +116,8 @@ extension Engine {
 
     /// The journal's answer to `JournalRead.Subject.traces`.
     package func tracesRead(_ token: UInt64, _ traces: ShardMachine.Traces) {
+        // Otherwise the caller has given up, and encoding a million keys would hold the loop.
+        guard reads.contains(token) else { return }
         guard let group = reads.searches[token]?.group else { return readEnded(token, .json(traces)) }
         let isNext = reads.searches.ended[group] == nil
         reads.searches.ended[group, default: []].append((token, traces))

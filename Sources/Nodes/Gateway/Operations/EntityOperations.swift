@@ -14,7 +14,7 @@ extension HTTPOperation {
             role: .read, scope: .entities, label: "list",
             parameters: listParameters.map(Parameter.init) + [.limit, .after],
             responses: .read(
-                .record(["entities": .list(of: listedEntity), "next": .nullable(.text)]),
+                .record(["entities": .list(of: listedEntity), "next": .nullable(.text)], optional: ["note": .text]),
                 "A page; next is null on the last one. With select, each state is the selected value instead"),
             handler: list),
         HTTPOperation(
@@ -32,7 +32,9 @@ extension HTTPOperation {
             responses: .read(
                 .record(
                     ["count": .count],
-                    optional: ["sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any")]),
+                    optional: [
+                        "sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any"), "note": .text,
+                    ]),
                 "The result over all shards; min and max are null if no entity has a value"),
             handler: aggregate),
         HTTPOperation(
@@ -79,6 +81,27 @@ extension APIRequest {
     }
 }
 
+/// A document with a member `note` if a parameter is empty, as a variable that is not set would leave it.
+private struct Noted<Document: Encodable>: Encodable {
+    private enum CodingKeys: CodingKey { case note }
+
+    private let document: Document
+    private let empty: [ListParameter]
+
+    init(_ document: Document, _ request: APIRequest, _ parameters: [ListParameter]) {
+        self.document = document
+        empty = parameters.filter { request.text(Parameter($0)) == "" }
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        try document.encode(to: encoder)
+        guard !empty.isEmpty else { return }
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        try container.encode(
+            "empty, and without effect: " + empty.map(\.rawValue).joined(separator: ", "), forKey: .note)
+    }
+}
+
 /// Quarantined entities are listed without a state.
 private let listedEntity = JSONValue.record(
     ["id": .text, "revision": .count, "state": ["anyOf": ["{state}", .reference("Any")]]],
@@ -93,13 +116,14 @@ private func list(_ request: APIRequest) async throws -> Answer {
     let query = try request.listQuery(listParameters)
     let after = request.text(.after)
     let page = try await request.questions(about: request.target.kind).list(query, after: after, limit: limit)
-    return Answer(json: Page(entities: page.entities, next: page.next))
+    return Answer(json: Noted(Page(entities: page.entities, next: page.next), request, listParameters))
 }
 
 private func aggregate(_ request: APIRequest) async throws -> Answer {
     for parameter in aggregatedValues { try parameter.require(request.text(Parameter(parameter))) }
     let query = try request.listQuery(aggregateParameters)
-    return Answer(json: try await request.questions(about: request.target.kind).aggregate(query))
+    let result = try await request.questions(about: request.target.kind).aggregate(query)
+    return Answer(json: Noted(result, request, aggregateParameters))
 }
 
 // MARK: States

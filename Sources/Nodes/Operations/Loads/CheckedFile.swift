@@ -53,6 +53,7 @@ struct CheckedFile: Sendable {
             do {
                 guard let parsed = try reader.next() else { break }
                 hashes.add(parsed, seed: seed)
+                survey.begin(part: reader.repeatedHeaders)
                 survey.add(parsed, hashes, hasLineEnd: reader.lines.hasLineEnd)
                 if flaws.isEmpty { try keep(parsed.line, hashes) }
                 if survey.count.isMultiple(of: 1_024) { progress(reader.lines.bytesRead) }
@@ -125,12 +126,24 @@ private struct Survey {
     private var firstPlaceholder: LoadLine?
     private var last: LoadLine?
     private var isLastEnded = true
+    /// Files that were joined are parts, each of which may end with a total.
+    private var part = 0
+    private var total: LoadLine?
     /// Of each line's first member, where that is a whole number.
     private var amounts: (before: Int64, last: Int64) = (0, 0)
 
     private static let sureTotals = ["Total", "Totals", "Grand Total", "Sum"].flatMap { [$0, $0.uppercased()] }
     /// These are also plausible ids.
     private static let possibleTotals = ["total", "totals", "grandtotal", "subtotal", "sum", "all"]
+
+    mutating func begin(part number: Int) {
+        guard number != part else { return }
+        (part, total, amounts) = (number, total ?? lastTotal, (0, 0))
+    }
+
+    private var lastTotal: LoadLine? {
+        last.flatMap { count > 1 && isTotal(String(decoding: $0.id, as: UTF8.self)) ? $0 : nil }
+    }
 
     mutating func add(_ parsed: LoadReader.Parsed, _ hashes: LineHashes, hasLineEnd: Bool) {
         let line = parsed.line
@@ -156,10 +169,10 @@ private struct Survey {
 
     func flaw(of target: LoadTarget, isCSV: Bool) -> FileFlaw? {
         guard let last else { return nil }
-        if isCSV, count > 1, isTotal(String(decoding: last.id, as: UTF8.self)) {
+        if isCSV, let total = total ?? lastTotal {
             return FileFlaw(
-                line: last.number,
-                reason: "\(last.id.shown) looks like a spreadsheet's total; remove it, or move it up if it is an id")
+                line: total.number,
+                reason: "\(total.id.shown) looks like a spreadsheet's total; remove it, or move it up if it is an id")
         }
         guard !isCSV, keyCount == 0, let key = target.columns.first(where: { $0.role == .key && $0.isRequired })
         else { return nil }

@@ -43,7 +43,9 @@ struct EarlierLoads {
             }
         }
         guard !file.isKeyed else { return shorter }
-        if let edited {
+        // Unused values, such as times, can show that it continues another day's file with the same opening.
+        let isOtherDay = shorter.map { $0.record.plan?.content.unused != hexadecimal(0) } ?? false
+        if let edited, !isOtherDay || file.content.unused == hexadecimal(0) {
             throw file.similar(
                 "has the same first \(CheckedFile.openingLines) lines as a file that was loaded at \(edited.time), "
                     + "but differs later. If it was edited or cut, load only the lines that are new")

@@ -26,6 +26,8 @@ struct LoadReader {
     private(set) var unused: [String] = []
     /// How many lines above the header were skipped, without blank ones.
     private(set) var titleCount = 0
+    /// How often the header has come again so far, as in files that were joined.
+    private(set) var repeatedHeaders = 0
     /// The first lines that are read as one row, though they may be several.
     private(set) var doubtfulRow: ClosedRange<Int>?
     /// The first row that ends with an empty cell beyond the header, which a delimiter in a value would explain too.
@@ -101,6 +103,7 @@ struct LoadReader {
                 if cells.allSatisfy(\.isEmpty) { continue }
                 if isHeader(cells) {
                     fullRow = nil
+                    repeatedHeaders += 1
                     continue
                 }
                 let parsed = try parse(row: cells, of: csv, number: number)
@@ -175,7 +178,11 @@ struct LoadReader {
 
     /// Files that were joined repeat it.
     private func isHeader(_ cells: [[UInt8]]) -> Bool {
-        cells.count >= header.count && zip(cells, header).allSatisfy { $0.elementsEqual($1.title.utf8) }
+        cells.count >= header.count
+            && zip(cells, header).allSatisfy { cell, column in
+                cell.count == column.title.utf8.count
+                    && String(decoding: cell, as: UTF8.self).lowercased() == column.title.lowercased()
+            }
     }
 
     private func refuseDoubles(in cells: [Cell], number: Int) throws(FileFlaw) {
@@ -203,9 +210,12 @@ struct LoadReader {
         let rows = texts.lazy.map(csv.plainCells).filter { [self] cells in
             cells.count > 1 && (try? parse(row: cells, of: csv, number: number)) != nil
         }
-        guard rows.dropFirst().contains(where: { _ in true }) else { return }
-        // Without a number to read, any text with delimiters passes as a row.
-        guard header.contains(where: { $0.role.isNumber && $0.isRequired }) else {
+        let widths = Array(rows.map(\.count))
+        guard widths.count > 1 else { return }
+        // Without a number to read, any text with delimiters passes as a row. So does a street with its number.
+        guard header.contains(where: { $0.role.isNumber && $0.isRequired }),
+            widths.count(where: { $0 >= header.count }) > 1
+        else {
             if doubtfulRow == nil { doubtfulRow = number...lines.number }
             return
         }

@@ -27,7 +27,7 @@ final class RowCondition {
     convenience init(_ expression: String) throws(ConditionError) {
         // The line breaks end any comment in the expression.
         try self.init(expression) { "(\n\($0)\n) IS TRUE" }
-        guard !text.hasLoneText else { throw .loneText }
+        guard !text.hasLoneConstant else { throw .loneConstant }
     }
 
     /// An expression, or names of the state's members with commas between, for `value`.
@@ -45,6 +45,7 @@ final class RowCondition {
             expression = "state->>'$.\(name)'"
         }
         try self.init(expression) { "(\n\($0)\n)" }
+        guard !self.text.hasLoneConstant else { throw .loneConstant }
     }
 
     /// The text's only word, without double quotes; nil if it is not a name.
@@ -64,8 +65,7 @@ final class RowCondition {
         }
         guard !expression.utf8.contains(0) else { throw .zeroByte }
         let text = ExpressionText(expression)
-        guard !text.comparesJSONWithNumber else { throw .jsonWithNumber }
-        guard !text.ordersIDByNumber else { throw .idWithNumber }
+        if let mistake = text.mistake { throw ConditionError(mistake) }
         let column = column(text.sql)
         let connection: Connection
         do throws(JournalError) {
@@ -129,7 +129,7 @@ final class RowCondition {
         }
     }
 
-    /// Refuses names that would silently be null, and texts that were meant as members.
+    /// Refuses names that would silently be null, texts that were meant as members, and constants of the wrong type.
     /// - Parameters:
     ///   - known: the members that the kind's states can have; nil if they are unknown.
     ///   - state: any state of the kind, as a type may write members that it does not read.
@@ -137,10 +137,14 @@ final class RowCondition {
         let declared = Set(known ?? [])
         // Without the kind's members, a path may name an optional one that this state lacks.
         let wanted = known == nil ? members : members + text.requiredMembers
-        guard !declared.isSuperset(of: wanted) || !text.doubtfulTexts.isEmpty,
-            let present = try? JSON.decode([String: JSONText].self, from: state).keys
-        else { return }
-        let names = declared.union(present)
+        guard let present = try? JSON.decode([String: JSONText].self, from: state) else { return }
+        for (name, isWithNumber) in text.comparedMembers {
+            let isColumn = name == "revision" && present[name] == nil
+            guard let first = isColumn ? UInt8(ascii: "1") : present[name]?.bytes.first else { continue }
+            let isNumber = "-0123456789".utf8.contains(first)
+            if isWithNumber ? first == UInt8(ascii: "\"") : isNumber { throw .otherType(name, isNumber: isNumber) }
+        }
+        let names = declared.union(present.keys)
         if let name = wanted.first(where: { !names.contains($0) }) { throw .noMember(name, among: names.sorted()) }
         let columns = names.union(["id", "revision", "state"])
         if let name = text.doubtfulTexts.first(where: columns.contains) { throw .textOrMember(name) }
@@ -279,16 +283,33 @@ public struct ConditionError: Error, Hashable, Sendable {
         message: "the expression cannot be used: it has an aggregate function, but sees one entity at a time. "
             + "For a sum, count, min or max of many, use `holdfast entity aggregate` or /v1/aggregates")
 
-    static let jsonWithNumber = ConditionError(
-        message: "the expression cannot be used: -> gives a JSON text, which is greater than every number. "
-            + "Write ->> instead, or only the member's name")
+    init(_ mistake: ExpressionText.Mistake) {
+        let reason =
+            switch mistake {
+            case .jsonWithNumber:
+                "-> gives a JSON text, which is greater than every number. Write ->> instead, or only the member's name"
+            case .idWithNumber:
+                "an id is a text. Put it in single quotes, as in id = '007', or write CAST(id AS INTEGER) > 100"
+            case .textWithNumber:
+                "it compares a text with a number, and every text is greater. Put the number in single quotes, or write "
+                    + "CAST(… AS INTEGER) around the text"
+            case .chainedComparisons:
+                "it has two comparisons in a row. Join them with AND or OR, as in balance > 0 AND balance < 10"
+            }
+        self.init(message: "the expression cannot be used: \(reason)")
+    }
 
-    static let idWithNumber = ConditionError(
-        message: "the expression cannot be used: an id is a text, so “42” comes after “100”. "
-            + "Write CAST(id AS INTEGER) > 100 to compare numbers, or id > '100' to compare texts")
+    static let loneConstant = ConditionError(
+        message: "the expression cannot be used: it has a constant where it should read the entity. Remove quotes "
+            + "around the whole, and write several values as in balance IN (5, 50)")
 
-    static let loneText = ConditionError(
-        message: "the expression cannot be used: it has a text in place of a comparison. Remove the quotes around it")
+    static func otherType(_ name: String, isNumber: Bool) -> ConditionError {
+        ConditionError(
+            message:
+                "the expression cannot be used: “\(name)” is a \(isNumber ? "number" : "text"), and every number is "
+                + "less than every text. Write the other side \(isNumber ? "without" : "in single") quotes, or use CAST"
+        )
+    }
 
     static func noMember(_ name: String, among names: [String]) -> ConditionError {
         ConditionError(

@@ -1,3 +1,4 @@
+import HoldfastPrimitives
 import HoldfastProcesses
 
 /// The load of `crash-test --run`: the user's command sends the requests, and another one judges the result.
@@ -53,7 +54,7 @@ struct WorkloadProof {
     private(set) var findings = Findings()
     let entriesCompared: Int
     let replicas: Int
-    /// The entries that callers have caused, as far as they are neither trimmed nor erased.
+    /// The callers' commands that had an effect, as far as they are neither trimmed nor erased.
     let commands: Int
     let hasBlankEntries: Bool
 
@@ -63,6 +64,8 @@ struct WorkloadProof {
         for (position, folder) in folders.enumerated() {
             var own: [UInt32: Int] = [:]
             let logs = try JournalScan(folder: folder).logs(of: nodeName(position)) { row in
+                // Timers have no request id, and refusals no events.
+                guard row.record.request != nil, row.record.events.count > "[]".count else { return }
                 if row.group.kind == "counter" { own[row.group.group, default: 0] += 1 }
             }
             counts.merge(own, uniquingKeysWith: max)

@@ -81,16 +81,20 @@ actor ShellWorkload {
         }
         let isActive = await activity() != before
         let hasStopped = await job.stop(patience: Self.stopPatience)
+        // A shell reports the death of its command as 128 plus the signal.
+        let failure = job.exit.flatMap { [.code(0), .code(128 + SIGTERM), .signal(SIGTERM)].contains($0) ? nil : $0 }
         let late = "it still ran \(Self.text(settings.grace)) after the last fault"
         let ending =
             if !isActive {
                 "it hangs: \(late), and sent nothing in the last \(Self.text(half)). If it needs longer, raise --grace"
+            } else if hasStopped, let failure {
+                "\(late), and after SIGTERM it ended with \(failure)"
             } else if hasStopped {
                 "\(late), and was stopped with SIGTERM. To let it finish, raise --grace"
             } else {
                 "\(late), and did not end within \(Self.text(Self.stopPatience)) of SIGTERM"
             }
-        return result(isActive && hasStopped, ending, log: "workload.log")
+        return result(isActive && hasStopped && failure == nil, ending, log: "workload.log")
     }
 
     /// Runs the check; nil if there is none.

@@ -46,6 +46,7 @@ class LocalNode:
         self._port = _Port()
         self._http_port = _Port()
         self._process: subprocess.Popen[bytes] | None = None
+        self._watcher: subprocess.Popen[bytes] | None = None
         self._is_paused = False
         self.folder = folder
         self.log = folder.with_suffix(".log")
@@ -96,8 +97,17 @@ class LocalNode:
             self._process = subprocess.Popen(
                 [cluster.program, *words], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment()
             )
+        # Its input ends when this process does, also by a signal that runs no clean-up.
+        watch = f"trap '' INT TERM HUP; read -r _; kill -9 {self._process.pid}"
+        self._watcher = subprocess.Popen(
+            ["/bin/sh", "-c", watch], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+        )
 
     def _end(self) -> None:
+        if self._watcher:
+            with self._watcher:
+                self._watcher.kill()
+        self._watcher = None
         if self._process:
             self._process.kill()
             self._process.wait()

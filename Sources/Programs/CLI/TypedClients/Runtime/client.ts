@@ -516,6 +516,7 @@ class _Caller {
 
   async performBatch(requests: Iterable<Prepared<unknown>>): Promise<any[]> {
     const items = [...requests].map((prepared): _Item => {
+      if (typeof prepared?._text !== "string") throw new TypeError("a batch takes the results of `prepare`; a command without it has been sent by itself");
       const command = prepared._command;
       // Without a key, it is a new command each time.
       return { prepared, command: command && command.key === undefined ? { ...command, mayHaveHappened: false } : command };
@@ -739,12 +740,12 @@ export class Entity<State> {
   protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
     const command = this._command(name, options);
     if (options.waitSeconds !== undefined) throw new TypeError("the commands of a batch do not wait: leave out waitSeconds");
-    const _text = encoded({ kind: this._kind, id: this._id, command: name, payload, key: command.key?.toString(), ifRevision: options.ifRevision });
+    const _text = encoded({ kind: this._kind, id: `${this._id}`, command: name, payload, key: command.key?.toString(), ifRevision: options.ifRevision });
     return { key: command.key, _text, _result: receiptOf, _command: command };
   }
 
   protected _prepareQuery<Reply>(query: string, payload: unknown): Prepared<Reply> {
-    return { _text: encoded({ kind: this._kind, id: this._id, query, payload }), _result: (answer) => answer.reply };
+    return { _text: encoded({ kind: this._kind, id: `${this._id}`, query, payload }), _result: (answer) => answer.reply };
   }
 
   protected async *_events(options: { after?: number }): AsyncIterableIterator<any> {
