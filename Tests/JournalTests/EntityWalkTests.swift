@@ -107,7 +107,7 @@ import Testing
         for result in [ListResult.ranking(order: "m desc"), .ranking(order: "ID"), .aggregate(max: "m")] {
             #expect(message(result, members: members)?.contains("has no member") == true, "\(result)")
         }
-        for condition in ["'n' > 1", #"tip < "n""#, #""tip" != "n""#, "'n' > revision", "'id' != '42'"] {
+        for condition in ["'n' > '1'", #"tip < "n""#, #""tip" != "n""#, "'id' != '42'"] {
             #expect(message(where: condition, members: members)?.contains("would be a text") == true, "\(condition)")
         }
         for condition in ["tip > 1", "ifnull(state->>'m', 0) > 1", "state->>'m' IS NULL", #"id = "n""#, "tip = 'n'"] {
@@ -115,7 +115,12 @@ import Testing
         }
         #expect(message(where: "n > 0 AND state->>'m' > 1", members: nil) == nil)
         #expect(message(where: "m > 1", members: nil) != nil)
-        for condition in ["n < '10'", #"state->>'n' = "1""#, "revision > '5'"] {
+        #expect(message(where: "ifnull(n, '') = ''", members: members) == nil)
+        #expect(message(.ranking(order: "2 desc"), members: members)?.contains("a constant") == true)
+        for condition in [
+            "n < '1,000'", #"state->>'n' = "1""#, "n < ''", #"n < "$LIMIT""#, "n BETWEEN 1 AND '9'",
+            "json_extract(state, '$.n') < '9'", "ifnull(state->>'n', 0) < date('now')",
+        ] {
             #expect(message(where: condition, members: members)?.contains("is a number") == true, "\(condition)")
         }
     }

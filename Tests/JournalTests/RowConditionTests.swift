@@ -1,4 +1,5 @@
 import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProtocol
 import TestSupport
 import Testing
@@ -101,6 +102,17 @@ import Testing
         #expect(throws: ConditionError(.jsonWithNumber)) { try holds(expression) }
     }
 
+    @Test func `any sequence of tokens is analyzed without a trap`() {
+        let words = "( ) , id 5 'a' ifnull json_extract state -> ->> || - < = IN BETWEEN AND NOT IS".split(
+            separator: " ")
+        var random = RandomGenerator(seed: 1)
+        for _ in 0..<5_000 {
+            let text = (0..<Int.random(in: 0...9, using: &random)).map { _ in words.randomElement(using: &random)! }
+                .joined(separator: " ")
+            #expect(ExpressionText(text).sql == text)
+        }
+    }
+
     @Test func `a number in JSON text is ranked as a number`() throws {
         let value = try RowCondition(value: "state->'n'")
         #expect(try value.scalar(id: [97], revision: 1, state: Array(#"{"n":9}"#.utf8)) == .integer(9))
@@ -123,13 +135,21 @@ import Testing
         }
     }
 
-    @Test(arguments: ["'balance > 100'", #"revision > 0 AND NOT ("balance > 100")"#, "balance = 5 OR 50"])
+    @Test(arguments: [
+        "'balance > 100'", #"revision > 0 AND NOT ("balance > 100")"#, "balance = 5 OR 50", "balance = 5 OR -5",
+    ])
     func `a constant in place of a comparison is refused`(expression: String) {
         #expect(throws: ConditionError.loneConstant) { try holds(expression) }
         #expect(throws: ConditionError.loneConstant) { try RowCondition(value: expression) }
     }
 
-    @Test(arguments: ["substr(id, -5, 2) != 12", "25 < (lower(id))", "substr(id, 6) >= 2026-12-01", "state > 100"])
+    @Test(arguments: [
+        "substr(id, -5, 2) != 12", "25 < (lower(id))", "substr(id, 6) >= 2026-12-01", "state > 100", "revision > '5'",
+        "'balance' > 1", "'balance' > revision",
+        "abs(balance) < '9'", "balance / 100 < '10'",
+        "unixepoch(substr(id, -10)) < strftime('%s', 'now', '-90 days')",
+        "strftime('%Y', id) > strftime('%Y', 'now') - 1",
+    ])
     func `a text is not compared with a number`(expression: String) {
         #expect(throws: ConditionError(.textWithNumber)) { try holds(expression) }
     }

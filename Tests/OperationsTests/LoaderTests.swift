@@ -192,6 +192,15 @@ extension FileLoad.Options {
         }
     }
 
+    @Test func `a file of refused lines is not corrected twice`() async throws {
+        func corrected(_ first: Int) -> String { "load_mark,load_error,id,by\nm-1,e,a,\(first)\nm-2,e,a,10\n" }
+        try await run { (it) async throws in
+            try await it.load(corrected(1))
+            #expect(await it.failure(of: corrected(2))?.message.contains("2 would count again") == true)
+            #expect(try await it.balance() == 11)
+        }
+    }
+
     @Test func `a killed load is completed while the keys are remembered`() async throws {
         try await run { (it) async throws in
             try await it.crash(file(1...25), sent: 4)

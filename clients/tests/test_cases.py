@@ -279,6 +279,19 @@ def test_javascript_is_warned_once_of_a_misspelt_option() -> None:
     assert errors.count("has no effect") == errors.count("“idempotencyKey” has no effect") == 1
 
 
+def test_in_a_browser_any_answer_may_be_that_of_a_second_attempt() -> None:
+    program = """
+        globalThis.document = {};
+        const { Client, NO_KEY } = await import("holdfast");
+        const counter = new Client(process.argv[1], { timeoutMilliseconds: 500 }).counter("a");
+        for (const key of [NO_KEY, "k"]) await counter.add({ by: 1 }, { key }).catch((error) => console.log(error.name));
+        """
+    with mocks.running(["mock"], mocks.Script([DOWN])) as urls:
+        command = ["node", "--input-type=module", "--eval", program, urls[0]]
+        output = subprocess.run(command, cwd=APPLICATION, capture_output=True, text=True, check=True).stdout
+    assert output.split() == ["RangeError", "OutcomeUnknown"]
+
+
 def test_a_node_gets_calls_again_when_it_is_ready(clients: Clients) -> None:
     def test(driver: Driver) -> None:
         script = mocks.Script([cut_off_briefly, ok])

@@ -95,8 +95,9 @@ def test_the_corrected_service_passes(shell: Shell) -> None:
         ("--run 'holdfast counter increment a; sleep 5' --faults pause,gone", ["coverage"]),
         (f"--run 'sleep 4; {ENDLESS}' --faults pause --grace 12", []),
         (f"--run '{ENDLESS}' --faults answers --grace 6", ["coverage"]),
-        (f"--run '{ENDLESS.replace(' a;', ' a --max 0;')}' --faults pause --grace 6", ["coverage"]),
-        (f"--run 'trap \"exit 3\" TERM; {ENDLESS}' --faults pause --grace 6", ["workload"]),
+        ("--run 'holdfast counter increment a --max 0; sleep 2; holdfast counter increment a --max 0; true' --grace 60",
+         ["coverage"]),
+        (f"--run \"sh -c 'trap \\\"exit 3\\\" TERM; {ENDLESS}'\" --faults pause --grace 6", ["workload"]),
         (f"--run '{ENDLESS}' --faults workload --grace 6 --setting retain=2 --setting checkpoint-entries=4", []),
     ],
 )

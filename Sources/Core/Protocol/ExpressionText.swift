@@ -11,7 +11,7 @@ package struct ExpressionText: Sendable {
     package private(set) var doubtfulTexts: [String] = []
     /// Members that are read as in `state->>'name'`, with no test of whether they are there.
     package private(set) var requiredMembers: [String] = []
-    /// Members that are compared with a number, and with a number in quotes. One of the two cannot fit their type.
+    /// Members that are compared with a number, or with a text. Only a state shows whether that fits their type.
     package private(set) var comparedMembers: [(name: String, isWithNumber: Bool)] = []
     /// The first part that is valid SQL, but never means what its author wants.
     package private(set) var mistake: Mistake?
@@ -49,11 +49,10 @@ package struct ExpressionText: Sendable {
                     doubtfulTexts.append(token.text)
                 }
             }
-            let texts = term.filter { tokens[$0].type == .text }
-            doubtfulTexts += (readsEntity ? texts.filter(tokens.isBesideNumber) : Array(texts.prefix(1)))
-                .map { tokens[$0].text }
-            let parts = term.map { tokens[$0] }.filter { !["(", ")"].contains($0.symbol) && $0.keyword != "not" }
-            guard !readsEntity, parts.count == 1 else { continue }
+            guard !readsEntity else { continue }
+            doubtfulTexts += term.map { tokens[$0] }.filter { $0.type == .text }.prefix(1).map(\.text)
+            let parts = term.map { tokens[$0] }.filter { !["(", ")", "-"].contains($0.symbol) && $0.keyword != "not" }
+            guard parts.count == 1 else { continue }
             // Programs that join conditions often begin with 0 or 1.
             let isStrayNumber =
                 parts[0].type == .number && term.lowerBound > 0 && parts[0].text != "0"
@@ -62,34 +61,34 @@ package struct ExpressionText: Sendable {
         }
         sql = String(decoding: bytes, as: UTF8.self)
         if tokens.hasChainedComparisons { mistake = .chainedComparisons }
-        for position in tokens.all.indices {
-            notePath(at: position, in: tokens)
-            noteComparison(at: position, in: tokens)
+        for position in tokens.all.indices { notePath(at: position, in: tokens) }
+        let requoted = ExpressionTokens(bytes)
+        isJSONPath = requoted.type(of: requoted.all.indices) == .json
+        // A subquery has columns of its own.
+        guard !tokens.all.contains(where: { $0.keyword == "select" }) else { return }
+        for comparison in requoted.comparisons {
+            for sides in [comparison.sides, comparison.sides.reversed()] {
+                note(sides[0], beside: sides[1], isOrder: comparison.isOrder, in: requoted)
+            }
         }
     }
 
     /// Finds comparisons of a text with a number, whose result does not depend on their values.
-    private mutating func noteComparison(at position: Int, in tokens: ExpressionTokens) {
-        guard let last = tokens.endOfOperand(at: position) else { return }
-        let operand = tokens.withParentheses(position...last)
-        let name = tokens[position].text.lowercased()
-        let isJSON = last > position && tokens[last - 1].symbol == "->"
-        if isJSON, operand.count == tokens.all.count { isJSONPath = true }
-        guard let (operation, others) = tokens.comparison(of: operand) else { return }
-        let numbers = others.filter(ExpressionTokens.isNumber)
-        if last == position, name == "id" {
+    private mutating func note(_ side: Range<Int>, beside other: Range<Int>, isOrder: Bool, in tokens: ExpressionTokens)
+    {
+        switch (tokens.type(of: side), tokens.type(of: other)) {
+        case (.json, .number): mistake = mistake ?? .jsonWithNumber
+        case (.text, .number): mistake = mistake ?? .textWithNumber
+        case (.id, .number):
             // SQLite turns the number into a text, but `007` into “7”.
-            let isExact = numbers.map { $0.map(\.text).joined() }.allSatisfy { Int64($0).map(String.init) == $0 }
-            let isOrder = ["<", "<=", ">", ">=", "between"].contains(operation)
-            if !numbers.isEmpty, isOrder || !isExact { mistake = mistake ?? .idWithNumber }
-        } else if isJSON || tokens[last].symbol == ")" || (last == position && name == "state") {
-            if !numbers.isEmpty { mistake = mistake ?? (isJSON ? .jsonWithNumber : .textWithNumber) }
-        } else if last == position || (last == position + 2 && name == "state") {
-            let member = tokens[last].text.hasPrefix("$.") ? String(tokens[last].text.dropFirst(2)) : tokens[last].text
-            if !numbers.isEmpty { comparedMembers.append((member, true)) }
-            if others.contains(where: { $0.count == 1 && $0[0].isText && Double($0[0].text) != nil }) {
-                comparedMembers.append((member, false))
+            let isConstant = !other.contains(where: tokens.isColumn)
+            let number = other.filter { tokens[$0].nesting == 0 }.map { tokens[$0].text }.joined()
+            if isOrder || (isConstant && Int64(number).map(String.init) != number) {
+                mistake = mistake ?? .idWithNumber
             }
+        case (.member(let name), .number): comparedMembers.append((name, true))
+        case (.member(let name), .text): comparedMembers.append((name, false))
+        default: break
         }
     }
 
@@ -100,8 +99,7 @@ package struct ExpressionText: Sendable {
         let (first, last) = isCall ? (position - 2, position + 3) : (position, position + 2)
         let isTested = ["is", "isnull", "notnull"].contains(tokens[last + 1].keyword)
         let hasDefault = ["ifnull", "coalesce"].contains(tokens[first - 2].keyword)
-        let name = path.text.hasPrefix("$.") ? String(path.text.dropFirst(2)) : path.text
-        if !isTested, !hasDefault, Self.isName(name) { requiredMembers.append(name) }
+        if !isTested, !hasDefault, Self.isName(path.memberName) { requiredMembers.append(path.memberName) }
     }
 
     /// Whether it can be a member's name without further quotes in a JSON path.

@@ -18,6 +18,8 @@ struct ExpressionToken {
     /// A word in small letters; empty for other tokens.
     var keyword: String { type == .word ? text.lowercased() : "" }
     var symbol: String? { type == .symbol ? text : nil }
+    /// A JSON path without the `$.` before it.
+    var memberName: String { text.hasPrefix("$.") ? String(text.dropFirst(2)) : text }
     var isText: Bool { type == .text || type == .doubleQuoted }
     var nesting: Int { symbol == "(" ? 1 : symbol == ")" ? -1 : 0 }
     var isArrow: Bool { symbol == "->" || symbol == "->>" }
@@ -41,19 +43,14 @@ struct ExpressionTokens {
 
     private static let longSymbols = ["->>", "->", "<=", ">=", "<>", "!=", "==", "||", "<<", ">>"]
     /// The words of expressions that name no column.
-    private static let keywords: Set<String> = [
+    static let keywords: Set<String> = [
         "and", "or", "not", "is", "isnull", "notnull", "null", "true", "false", "in", "like", "glob", "escape",
         "between", "distinct", "from", "case", "when", "then", "else", "end", "cast", "as", "integer", "int", "real",
         "numeric", "text", "blob", "collate", "nocase",
     ]
     /// The words between two expressions.
-    private static let separators: Set<String> = [
+    static let separators: Set<String> = [
         "and", "or", "case", "when", "then", "else", "end", "from", "where", "on", "having", "by", "select", "limit",
-    ]
-    /// Functions whose result is always a text.
-    private static let textFunctions: Set<String> = [
-        "substr", "substring", "lower", "upper", "trim", "ltrim", "rtrim", "replace", "hex", "printf", "format", "date",
-        "time", "datetime", "strftime",
     ]
     /// Functions whose first argument is usually a constant text.
     private static let formatters: Set<String> = [
@@ -147,66 +144,6 @@ struct ExpressionTokens {
         case .doubleQuoted: return ["id", "revision", "state"].contains(token.text.lowercased())
         case .number, .symbol, .text, .edge: return false
         }
-    }
-
-    /// These tokens with the parentheses around them, but without those of a call or a list.
-    func withParentheses(_ operand: ClosedRange<Int>) -> ClosedRange<Int> {
-        let (first, last) = (operand.lowerBound - 1, operand.upperBound + 1)
-        let isCall = self[first - 1].type == .word && !["and", "or", "not", "when"].contains(self[first - 1].keyword)
-        return self[first].symbol == "(" && self[last].symbol == ")" && !isCall
-            ? withParentheses(first...last) : operand
-    }
-
-    /// The last token of the column, path or call of a text function that begins here; nil for anything else.
-    func endOfOperand(at position: Int) -> Int? {
-        if Self.textFunctions.contains(self[position].keyword), self[position + 1].symbol == "(" {
-            return closing(position + 1)
-        }
-        guard isColumn(at: position), !self[position - 1].isArrow else { return nil }
-        var last = position
-        while self[last + 1].isArrow { last += 2 }
-        return last
-    }
-
-    private func closing(_ opening: Int) -> Int? {
-        var depth = 0
-        return (opening..<all.count).first { position in
-            depth += all[position].nesting
-            return depth == 0
-        }
-    }
-
-    /// The operator that compares these tokens, and the other side or the items of its list. Nil if there is none, or
-    /// the tokens are part of a calculation. A side ends at its first keyword, comma or parenthesis.
-    func comparison(of operand: ClosedRange<Int>) -> (operation: String, others: [[Token]])? {
-        let before = self[operand.lowerBound - 1]
-        var next = operand.upperBound + 1
-        if before.isComparison {
-            guard self[next].symbol == nil || self[next].symbol == ")" else { return nil }
-            let other = all[..<(operand.lowerBound - 1)].reversed().prefix { !Self.endsSide($0) }
-            let rest = self[operand.lowerBound - 2 - other.count]
-            return rest.symbol == ")" ? nil : (before.text, [other.reversed()])
-        }
-        guard before.symbol == nil || before.symbol == "(" else { return nil }
-        if self[next].keyword == "not" { next += 1 }
-        let operation = self[next]
-        guard operation.isComparison || ["between", "in", "is"].contains(operation.keyword) else { return nil }
-        next += self[next + 1].keyword == "not" ? 2 : 1
-        if operation.keyword == "in", self[next].symbol == "(", let end = closing(next) {
-            let list = all[(next + 1)..<end]
-            return list.contains { $0.nesting != 0 } ? nil : ("in", list.split { $0.symbol == "," }.map(Array.init))
-        }
-        let other = all.dropFirst(next).prefix { !Self.endsSide($0) }
-        return self[next + other.count].symbol == "(" ? nil : (operation.text.lowercased(), [Array(other)])
-    }
-
-    private static func endsSide(_ token: Token) -> Bool {
-        token.nesting != 0 || token.symbol == "," || keywords.contains(token.keyword)
-    }
-
-    /// Whether these are only numbers and arithmetic.
-    static func isNumber(_ side: [Token]) -> Bool {
-        side.contains { $0.type == .number } && side.allSatisfy { $0.type == .number || $0.isNumeric }
     }
 
     /// SQLite compares the 0 or 1 of the first comparison with what follows.

@@ -12,8 +12,10 @@ package struct ShellJob: Sendable {
     package init(_ command: String, environment: [String: String], logFile: String) throws(ChildError) {
         Lifeline.shared.undoAtEnd(
             "for f in $(grep -lsw \(mark) /proc/[0-9]*/limits); do f=${f#/proc/}; kill -9 ${f%/*}; done")
+        // Without the trap, the shell would die of SIGTERM before its command, whose exit code would be lost.
+        let script = "trap 'exit $?' TERM; " + command
         var launch = ChildProcess.Launch(
-            executable: "/bin/sh", arguments: ["-c", #"exec /bin/sh -c "$0" >&2"#, command], errorFile: logFile)
+            executable: "/bin/sh", arguments: ["-c", #"exec /bin/sh -c "$0" >&2"#, script], errorFile: logFile)
         launch.environment = environment
         #if canImport(Glibc)
             // Any child that starts meanwhile would get the mark too, so callers start one at a time.

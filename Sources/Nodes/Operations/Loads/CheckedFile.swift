@@ -18,6 +18,8 @@ struct CheckedFile: Sendable {
     /// The form of CSV; nil for JSON lines.
     let table: (csv: CSV, titles: [String], hasByteOrderMark: Bool)?
     let unusedColumns: [String]
+    /// Whether it is a file of refused lines that no label makes a new one.
+    let isCorrection: Bool
     /// How many lines it takes to have `evidenceMin` different commands; nil if the file has fewer.
     let linesForEvidence: Int?
     /// What was skipped or assumed, for people.
@@ -76,6 +78,7 @@ struct CheckedFile: Sendable {
         let titles = reader.header.filter { $0.role != .note }.map(\.title)
         table = reader.csv.map { ($0, titles, reader.lines.hasByteOrderMark) }
         unusedColumns = reader.unused
+        isCorrection = reader.hasMarks && label.isEmpty
         linesForEvidence = survey.linesForEvidence
         notes = survey.notes(on: name, reader, target)
     }

@@ -43,6 +43,7 @@ struct EarlierLoads {
             }
         }
         guard !file.isKeyed else { return shorter }
+        if file.isCorrection { try await refuseSecondCorrection() }
         // Unused values, such as times, can show that it continues another day's file with the same opening.
         let isOtherDay = shorter.map { $0.record.plan?.content.unused != hexadecimal(0) } ?? false
         if let edited, !isOtherDay || file.content.unused == hexadecimal(0) {
@@ -66,6 +67,19 @@ struct EarlierLoads {
         notes.append(
             "The file is taken to begin with \(earlier), which are not sent again. If they are new, add --label.")
         return shorter
+    }
+
+    /// The marks of refused lines count as unused values, so they show a file that was corrected and loaded before.
+    private func refuseSecondCorrection() async throws {
+        let count = file.content.lines
+        for load in try await table.loads(ofLines: count..<count + 1)
+        where load.id != file.id && load.record.plan?.content.unused == file.content.unused {
+            let counting = try await count - table.refusals(through: load.id)
+            guard counting > 0 else { continue }
+            throw file.similar(
+                "has the refused lines that were loaded with other values at \(load.record.time), of which "
+                    + "\(grouped(counting)) would count again. Keep only the lines that were refused then")
+        }
     }
 
     /// Unused values, such as times, tell two days with the same commands apart. A file without any tells nothing.

@@ -24,6 +24,8 @@ struct LoadReader {
     private(set) var header: [LoadTarget.Column] = []
     /// The titles of columns that no command uses.
     private(set) var unused: [String] = []
+    /// Whether it has the columns of a file of refused lines.
+    private(set) var hasMarks = false
     /// How many lines above the header were skipped, without blank ones.
     private(set) var titleCount = 0
     /// How often the header has come again so far, as in files that were joined.
@@ -197,6 +199,7 @@ struct LoadReader {
         if let reason = target.objection(to: cell.column) {
             throw FileFlaw(line: number, place: cell.place, reason: reason, isFinal: true)
         }
+        if cell.column.role == .note { hasMarks = true }
         let title = cell.column.title
         if cell.column.role == .unused, !title.isEmpty, unused.count < Self.namesMax, !unused.contains(title) {
             unused.append(title)

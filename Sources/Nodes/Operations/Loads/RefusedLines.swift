@@ -35,7 +35,7 @@ final class RefusedLines {
                 throw OperationFailure(.unavailable, "in-use", "another load writes to \(path); name another file.")
             }
             if done > 0 { try findEarlierLines(after: header ?? [], through: done) }
-            hasReplaced = size == 0 && lseek(file, 0, SEEK_END) > (header?.count ?? 0) + TextLines.byteOrderMark.count
+            hasReplaced = size == 0 && hasMore(than: header ?? [])
             guard ftruncate(file, size) == 0 else { throw failure() }
         }
         guard size == 0, let header else { return }
@@ -66,6 +66,12 @@ final class RefusedLines {
     private var isRegular: Bool {
         var status = stat()
         return fstat(file, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+    }
+
+    private func hasMore(than header: [UInt8]) -> Bool {
+        var found = [UInt8](repeating: 0, count: TextLines.byteOrderMark.count + header.count + 1)
+        let count = pread(file, &found, found.count, 0)
+        return ![[], header, TextLines.byteOrderMark + header].contains(Array(found.prefix(max(0, count))))
     }
 
     private func findEarlierLines(after header: [UInt8], through done: Int) throws {

@@ -138,16 +138,15 @@ final class RowCondition {
         // Without the kind's members, a path may name an optional one that this state lacks.
         let wanted = known == nil ? members : members + text.requiredMembers
         guard let present = try? JSON.decode([String: JSONText].self, from: state) else { return }
-        for (name, isWithNumber) in text.comparedMembers {
-            let isColumn = name == "revision" && present[name] == nil
-            guard let first = isColumn ? UInt8(ascii: "1") : present[name]?.bytes.first else { continue }
-            let isNumber = "-0123456789".utf8.contains(first)
-            if isWithNumber ? first == UInt8(ascii: "\"") : isNumber { throw .otherType(name, isNumber: isNumber) }
-        }
         let names = declared.union(present.keys)
         if let name = wanted.first(where: { !names.contains($0) }) { throw .noMember(name, among: names.sorted()) }
         let columns = names.union(["id", "revision", "state"])
         if let name = text.doubtfulTexts.first(where: columns.contains) { throw .textOrMember(name) }
+        for (name, isWithNumber) in text.comparedMembers {
+            guard let first = present[name]?.bytes.first else { continue }
+            let isNumber = "-0123456789".utf8.contains(first)
+            if isWithNumber ? first == UInt8(ascii: "\"") : isNumber { throw .otherType(name, isNumber: isNumber) }
+        }
     }
 
     /// Answers SQLite's authorizer for each operation in the expression.
@@ -225,7 +224,9 @@ final class RowCondition {
         case .null:
             throw .value(
                 of: id, "is null. Check the member's name; to count null as 0, write ifnull(state->>'name', 0)")
-        default: throw .value(of: id, "is not an integer, and only integers can be added up exactly")
+        default:
+            throw .value(
+                of: id, "is not an integer, and only integers can be added up exactly; CAST(… AS INTEGER) makes one")
         }
     }
 
@@ -291,8 +292,8 @@ public struct ConditionError: Error, Hashable, Sendable {
             case .idWithNumber:
                 "an id is a text. Put it in single quotes, as in id = '007', or write CAST(id AS INTEGER) > 100"
             case .textWithNumber:
-                "it compares a text with a number, and every text is greater. Put the number in single quotes, or write "
-                    + "CAST(… AS INTEGER) around the text"
+                "it compares a text with a number, and every text is greater. Make both sides texts, or both numbers: "
+                    + "CAST(… AS INTEGER) turns a text into one. Write a member's name without quotes"
             case .chainedComparisons:
                 "it has two comparisons in a row. Join them with AND or OR, as in balance > 0 AND balance < 10"
             }

@@ -5,8 +5,9 @@ struct WorkloadReport: Encodable, Sendable {
     var check: CommandResult?
     /// HTTP requests without an answer, or with a status from 500 on.
     var requestsFailed: Int
-    /// The distinct receipts in HTTP answers. Each was looked up in the journals.
+    /// The distinct receipts in HTTP answers. Each was looked up in the journals, unless all had trimmed its entry.
     var receipts: Int
+    var receiptsTrimmed = 0
     /// Whether it has sent something during or after a fault.
     var hasMetFault = true
     var commands = 0
@@ -40,7 +41,9 @@ extension CrashTestReport {
         return [
             "HTTP requests:   \(operations) answered, \(workload.requestsFailed) failed",
             "journals:        \(findingsCount == 0 ? "passed" : "FAILED"): \(workload.commands) commands, "
-                + "\(workload.receipts) receipts looked up, \(entriesCompared) entries equal on other replicas",
+                + "\(workload.receipts - workload.receiptsTrimmed) receipts looked up, "
+                + (workload.receiptsTrimmed > 0 ? "\(workload.receiptsTrimmed) already trimmed, " : "")
+                + "\(entriesCompared) entries equal on other replicas",
         ] + lines("workload:        ", workload.run, showsOutput: !workload.run.passed)
             + (workload.check.map { lines("check:           ", $0, showsOutput: true) }
                 ?? ["check:           none. Without --check, a command that the workload has doubled goes unnoticed"])

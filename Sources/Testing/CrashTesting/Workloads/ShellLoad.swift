@@ -42,6 +42,7 @@ package struct ShellLoad: CrashLoad {
         }
         test.fail(journals.findings)
         (report.entriesCompared, report.replicasCompared) = (journals.entriesCompared, journals.replicas)
+        report.workload?.receiptsTrimmed = record.receipts.count - journals.receiptsChecked
         report.workload?.commands = max(journals.commands, record.receipts.count)
         if workload.settings.check != nil { test.progress("running the check") }
         let verdict = await workload.check()
@@ -57,6 +58,8 @@ struct WorkloadProof {
     /// The callers' commands that had an effect, as far as they are neither trimmed nor erased.
     let commands: Int
     let hasBlankEntries: Bool
+    /// Those whose entries some replica has not trimmed.
+    let receiptsChecked: Int
 
     init(folders: [String], receipts: Set<HTTPProxy.Receipt>) throws(ChildError) {
         var nodes: [NodeLogs] = []
@@ -78,6 +81,9 @@ struct WorkloadProof {
         commands = counts.values.reduce(0, +)
         hasBlankEntries = nodes.contains(where: \.hasBlankEntries)
         let byShard = Dictionary(grouping: receipts, by: \.shard)
+        let firsts = Dictionary(
+            nodes.flatMap(\.logs.values).map { ($0.group.shard, $0.group.first) }, uniquingKeysWith: min)
+        receiptsChecked = receipts.count { $0.index >= firsts[$0.shard] ?? .max }
         for node in nodes {
             for log in node.logs.values {
                 for receipt in byShard[log.group.shard] ?? [] where receipt.index >= log.group.first {
