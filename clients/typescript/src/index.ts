@@ -184,6 +184,9 @@ const batchBytesMax = 1 << 20;
 // How many keys of unknown outcome a client remembers.
 const doubtsMax = 100_000;
 
+// When a connection breaks, a browser sends the request again by itself. So any answer may be that of a second attempt.
+const isBrowser = "document" in globalThis || "importScripts" in globalThis;
+
 const now = () => performance.now();
 const pause = (milliseconds: number) => new Promise<void>((resume) => setTimeout(resume, milliseconds));
 
@@ -238,7 +241,7 @@ class _Failure {
   constructor(readonly status: number, readonly details: ErrorDetails, isSent = true, readonly retryAfter?: number) {
     const isDoubtful = status === 504 || [undefined, "session-expired", "already-acknowledged", "unreadable-reply"].includes(details.code);
     this.isTemporary = [0, 429, 502, 503, 504].includes(status);
-    this.mayHaveHappened = isSent && isDoubtful;
+    this.mayHaveHappened = isSent && (isDoubtful || (isBrowser && this.isTemporary));
     this.answersKey = ["refused", "revision-mismatch", "request-id-conflict", "erased"].includes(details.code ?? "");
   }
 }
@@ -719,6 +722,7 @@ export class Entity<State> {
     if (options.ifRevision === null || Number.isNaN(options.ifRevision)) throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
     const key = options.key ?? newKey();
     requireText("a key", key);
+    if (key === NO_KEY && isBrowser) throw new RangeError("a browser may send a request twice, so its commands need keys: leave out NO_KEY");
     return { kind: this._kind, id: this._id, name, key: key === NO_KEY ? undefined : key, mayHaveHappened: false };
   }
 
