@@ -11,7 +11,7 @@ extension EndToEnd {
         /// Each occurs once before any occurs again; a slow machine gets through fewer of them. Faults that replace
         /// a node or run broken code take too long here: `tools/test --long` has them.
         @Test func `faults other than kills neither lose nor duplicate a command`() async throws {
-            try await Stage.run { stage in
+            try await Stage.run(isAlone: true) { stage in
                 let faults = "pause,terminate,point,cut,delay,full,twice,reader,locker,clock"
                 let result = try await stage.run(
                     [
@@ -44,7 +44,7 @@ extension EndToEnd {
         }
 
         @Test(.long) func `packet loss between network namespaces loses no answered command`() async throws {
-            try await Stage.run { stage in
+            try await Stage.run(isAlone: true) { stage in
                 let result = try await stage.run(
                     ["crash-test", "--seconds", "8", "--faults", "netns", "--seed", "5", "--json"],
                     timeout: .seconds(120))

@@ -56,7 +56,7 @@ extension EndToEnd {
         }
 
         @Test(.long) func `the examples' crash test moves money and lets orders expire under kill -9`() async throws {
-            try await Stage.run { stage in
+            try await Stage.run(isAlone: true) { stage in
                 let run = try await stage.run(
                     ["crash-test", "--seconds", "6", "--json"], executable: builtProgram("holdfast-examples"),
                     timeout: .seconds(150))

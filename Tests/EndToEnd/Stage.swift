@@ -23,7 +23,7 @@ final class Stage {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     }
 
-    /// - Parameter isAlone: for tests that measure time.
+    /// - Parameter isAlone: for tests that measure time, or whose load would starve the others.
     static func run(isAlone: Bool = false, _ body: (Stage) async throws -> Void) async throws {
         try await TestQueue.run(isAlone: isAlone) {
             let start = ContinuousClock.now

@@ -22,7 +22,7 @@ extension EndToEnd {
         }
 
         @Test func `nodes killed under load neither lose nor duplicate a command`() async throws {
-            try await Stage.run { stage in
+            try await Stage.run(isAlone: true) { stage in
                 let folder = stage.folder + "/crash-test"
                 let result = try await stage.run(
                     ["crash-test", "--nodes", "3", "--seconds", "15", "--seed", "5", "--json", "--folder", folder],
@@ -42,7 +42,7 @@ extension EndToEnd {
         @Test(
             .long, arguments: [["cut", "delay"], ["full", "twice", "reader", "locker", "pause"], ["clock", "kill"]])
         func `faults of network, disk and folder neither lose nor duplicate a command`(faults: [String]) async throws {
-            try await Stage.run { stage in
+            try await Stage.run(isAlone: true) { stage in
                 let folder = stage.folder + "/crash-test"
                 let result = try await stage.run(
                     ["crash-test", "--seconds", "9", "--seed", "11", "--json", "--folder", folder, "--faults"]
