@@ -51,7 +51,7 @@ struct EntityWalk {
         case .ranking(let text):
             let order = ListOrder(text)
             // In SQL it would be the number of a column.
-            guard Int(order.value) == nil else { throw .loneConstant }
+            guard Int(order.value.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
             let key = try RowCondition(value: order.value)
             (values, result, ranking) = ([key], .ranking(key: key), Ranking(order, limit: limit))
         case .aggregate(let sum, let min, let max):
