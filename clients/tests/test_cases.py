@@ -284,7 +284,8 @@ def test_in_a_browser_any_answer_may_be_that_of_a_second_attempt() -> None:
         globalThis.document = {};
         const { Client, NO_KEY } = await import("holdfast");
         const counter = new Client(process.argv[1], { timeoutMilliseconds: 500 }).counter("a");
-        for (const key of [NO_KEY, "k"]) await counter.add({ by: 1 }, { key }).catch((error) => console.log(error.name));
+        const show = (error) => console.log(error.name);
+        for (const key of [NO_KEY, "k"]) await counter.add({ by: 1 }, { key }).catch(show);
         """
     with mocks.running(["mock"], mocks.Script([DOWN])) as urls:
         command = ["node", "--input-type=module", "--eval", program, urls[0]]
