@@ -158,6 +158,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("store-denied", nil, [65], "The S3 server refused the credentials, or they lack a permission."),
         ErrorCode("store-unavailable", nil, [69], "The archive's folder or server cannot be reached: try again."),
         ErrorCode("timed-out", 503, [69], "No answer came in time."),
+        ErrorCode("tls-required", 400, [], "The port serves only https: change the URL."),
         ErrorCode("too-early", nil, [65], "The journal was trimmed after the moment asked for."),
         ErrorCode("too-large", 413, [64], "The request, or what the entity made of it, is too long."),
         ErrorCode("too-late", nil, [65], "`--until` is after the last moment that the archive has."),
