@@ -113,6 +113,14 @@ import Testing
         }
     }
 
+    @Test func `deep nesting is analyzed in bounded time`() {
+        func nested(_ depth: Int) -> String {
+            String(repeating: "ifnull(", count: depth) + "n" + String(repeating: ",0)", count: depth) + " < '1'"
+        }
+        #expect(ExpressionText(nested(100)).comparedMembers.map(\.name) == ["n"])
+        #expect(ExpressionText(nested(10_000)).comparedMembers.isEmpty)
+    }
+
     @Test func `a number in JSON text is ranked as a number`() throws {
         let value = try RowCondition(value: "state->'n'")
         #expect(try value.scalar(id: [97], revision: 1, state: Array(#"{"n":9}"#.utf8)) == .integer(9))

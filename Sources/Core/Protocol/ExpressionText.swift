@@ -62,6 +62,8 @@ package struct ExpressionText: Sendable {
         sql = String(decoding: bytes, as: UTF8.self)
         if tokens.hasChainedComparisons { mistake = .chainedComparisons }
         for position in tokens.all.indices { notePath(at: position, in: tokens) }
+        // A longer one is refused later, and its nesting has no bound.
+        guard bytes.count <= EntitySelection.conditionBytesMax else { return }
         let requoted = ExpressionTokens(bytes)
         isJSONPath = requoted.type(of: requoted.all.indices) == .json
         // A subquery has columns of its own.

@@ -76,8 +76,9 @@ extension ExpressionTokens {
             return member(all[arguments[1].lowerBound], of: all[arguments[0].lowerBound])
         }
         // A text as the default may stand for a missing value of any type.
-        return ["ifnull", "coalesce"].contains(function) && type(of: arguments[1]) == .number
-            && type(of: arguments[0]) != .id ? type(of: arguments[0]) : .unknown
+        guard ["ifnull", "coalesce"].contains(function), type(of: arguments[1]) == .number else { return .unknown }
+        let first = type(of: arguments[0])
+        return first == .id ? .unknown : first
     }
 
     private func member(_ path: Token, of column: Token) -> ExpressionType {
