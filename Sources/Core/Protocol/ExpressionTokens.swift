@@ -180,7 +180,7 @@ struct ExpressionTokens {
                 return false
             }
             // In `state->'list'->>0 = "x"`, the number is a step of a path.
-            guard !self[position - 1].isArrow, side > 0 || !self[position - 3].isArrow else { return false }
+            guard side > 0 || !self[position - 3].isArrow else { return false }
             return operand.type == .number || operand.keyword == "revision"
         }
     }

@@ -77,7 +77,7 @@ struct OpenRead {
     var isInquiry = false
     /// The answer is a page of `StateDigests`, which must not have `Digest.ordered`.
     var dropsOrder = false
-    /// An erasure follows it. That may outlast a request, and a retry would start over, so it has more time.
+    /// The search for an erasure has a longer time limit than a request, as a retry would start it over.
     var isErasure = false
 }
 

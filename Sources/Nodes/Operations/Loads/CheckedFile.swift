@@ -18,7 +18,7 @@ struct CheckedFile: Sendable {
     /// The form of CSV; nil for JSON lines.
     let table: (csv: CSV, titles: [String], hasByteOrderMark: Bool)?
     let unusedColumns: [String]
-    /// Whether it is a file of refused lines that no label makes a new one.
+    /// Whether it is a file of refused lines, loaded without a label.
     let isCorrection: Bool
     /// How many lines it takes to have `evidenceMin` different commands; nil if the file has fewer.
     let linesForEvidence: Int?

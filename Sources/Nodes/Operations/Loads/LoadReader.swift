@@ -215,7 +215,7 @@ struct LoadReader {
         }
         let widths = Array(rows.map(\.count))
         guard widths.count > 1 else { return }
-        // Without a number to read, any text with delimiters passes as a row. So does a street with its number.
+        // Without a number to read, any text with delimiters passes as a row. A short one may be “Main Street, 5”.
         guard header.contains(where: { $0.role.isNumber && $0.isRequired }),
             widths.count(where: { $0 >= header.count }) > 1
         else {
@@ -245,7 +245,7 @@ struct LoadReader {
         fullRow = first
         guard width != first.width else { return }
         let (wide, narrow) = width > first.width ? (number, first.number) : (first.number, number)
-        // Or each further row would be a flaw of the first.
+        // Otherwise the first row would be reported again for each later one.
         if wide != number { fullRow = (number, width) }
         throw FileFlaw(
             line: wide,

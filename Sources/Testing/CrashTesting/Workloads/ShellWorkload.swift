@@ -51,7 +51,7 @@ actor ShellWorkload {
         }
     }
 
-    /// - Parameter activity: that of just before the fault.
+    /// - Parameter activity: the value of `activity()` just before the fault.
     func noteFault(after activity: Int64) { activityAtFirstFault = activityAtFirstFault ?? activity }
 
     /// Whether it has sent something since the first fault began.
