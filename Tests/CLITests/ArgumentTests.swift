@@ -46,7 +46,8 @@ import Testing
 
     @Test func `an option that selects entities is refused if its first value would be dropped`() throws {
         func check(_ line: String) throws {
-            try Invocation(line.split(separator: " ").map(String.init)).checkRepeatedOptions()
+            let words = line.split(separator: " ").map(String.init)
+            try Invocation(words).checkRepeatedOptions(of: type(of: try HoldfastCommand.parseAsRoot(words)))
         }
         for line in ["entity erase counter --where a --where=b --yes", "counter sum --prefix a --prefix b"] {
             #expect(throws: CommandFailure.self, "\(line)") { try check(line) }

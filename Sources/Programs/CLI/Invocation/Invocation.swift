@@ -20,7 +20,7 @@ struct Invocation {
         do {
             try RawText.validate()
             var command = try HoldfastCommand.parseAsRoot(arguments)
-            try checkRepeatedOptions()
+            try checkRepeatedOptions(of: type(of: command))
             StandardOutput.prepare(for: command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
@@ -42,7 +42,7 @@ struct Invocation {
     ]
 
     /// The parser keeps the last value of an option. That lets a script override a default, so most only get a note.
-    func checkRepeatedOptions() throws {
+    func checkRepeatedOptions(of command: any ParsableCommand.Type) throws {
         let words = Array(arguments.prefix { $0 != "--" })
         var values: [String: Set<Substring>] = [:]
         for (word, next) in zip(words, words.dropFirst() + [""]) where word.hasPrefix("--") {
@@ -50,11 +50,8 @@ struct Invocation {
             values[String(parts[0]), default: []].insert(parts.count == 2 ? parts[1] : next[...])
         }
         let repeated = values.filter { $0.value.count > 1 }.keys
-        // Describing all commands is slow.
         guard !repeated.isEmpty else { return }
-        var command = try CommandHelp.root()
-        for word in words { command = command.subcommands?.first { $0.commandName == word } ?? command }
-        for option in command.arguments ?? [] where option.kind == "option" && !option.isRepeating {
+        for option in try CommandHelp.of(command).arguments ?? [] where option.kind == "option" && !option.isRepeating {
             guard let name = option.names?.map(\.name).first(where: repeated.contains) else { continue }
             guard !Self.selectingOptions.contains(name) else {
                 let advice = name == "where" ? "join the conditions with AND" : "give it once"

@@ -69,8 +69,11 @@ struct CommandHelp: Decodable {
     }
 
     /// Describes the running program.
-    static func root() throws -> CommandHelp {
-        try JSON.decode(Dump.self, from: Array(HoldfastCommand._dumpHelp().utf8)).command
+    static func root() throws -> CommandHelp { try of(HoldfastCommand.self) }
+
+    /// Describes a command and all below it. For the root that takes seconds in a debug build.
+    static func of(_ command: any ParsableCommand.Type) throws -> CommandHelp {
+        try JSON.decode(Dump.self, from: Array(command._dumpHelp().utf8)).command
     }
 }
 
